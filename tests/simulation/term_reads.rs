@@ -178,6 +178,21 @@ fn the_index_covers_what_a_follower_has_applied_before_the_leader() {
 }
 
 #[test]
+fn a_sole_voter_waits_for_what_its_learner_has_applied() {
+    with_cluster(1, async |cluster| {
+        cluster.stop_background_tasks(1);
+        add_learner(cluster, 2).await;
+        warm_up(cluster).await;
+        cluster.set_disks(&[1], DiskCondition::ApplyHung);
+        let unanswered =
+            runtime::timeout(STEP_TIMEOUT, cluster.node(1).write(write_request())).await;
+        unanswered.unwrap_err();
+        assert_eq!(finds_key(cluster, 2).await, Some(true));
+        assert!(!is_stale(cluster, 1).await, "a read was stale");
+    });
+}
+
+#[test]
 fn a_read_does_not_join_a_running_round() {
     assert_never_stale(async |cluster| {
         cluster.network.delay_links(3, Duration::from_millis(40));

@@ -90,6 +90,32 @@ impl Node {
         !self.0.consensus.has_paused_heartbeats()
     }
 
+    /// Returns the read index of a leader that is a quorum by itself. It needs no round, and so no
+    /// other thread.
+    pub(super) fn index_of_sole_voter(&self) -> Option<u64> {
+        let consensus = &self.0.consensus;
+
+        // No other node can be elected, or commit an entry, without this one. It accepts no
+        // connection for votes or entries meanwhile.
+        if !consensus.is_sole_voter() {
+            return None;
+        }
+
+        // The state must be of this leader's term. The lease of a sole voter needs no clock.
+        let state = consensus.published().position();
+        if !self.lease_holds(&self.facts(), state.applied_term) {
+            return None;
+        }
+
+        // A paused leader serves no read.
+        if consensus.has_paused_heartbeats() {
+            return None;
+        }
+
+        // A write is answered only once it is applied, but a learner may have shown it earlier.
+        Some(state.applied_index.max(consensus.announced_commit()))
+    }
+
     async fn term_of(&self, id: NodeId, limit: Duration) -> Option<TermReport> {
         if id == self.0.consensus.id() {
             return self.own_term().await;
