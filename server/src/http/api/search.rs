@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use conclave_shared::KeyPage;
+use regex::bytes::{Regex, RegexBuilder};
 
 use crate::http::render::{ListDetail, envelope_ref};
 use crate::state::{Key, KeySource, Record};
@@ -12,6 +13,8 @@ use crate::state::{Key, KeySource, Record};
 const SCANNED_NAMES: u64 = 100_000;
 /// A request ends once it has compared values of this size.
 const SCANNED_VALUE_BYTES: usize = 32 << 20;
+/// Characters of a search text that its pattern has. With thousands, matching could take quadratic time.
+const PATTERN_CHARS: usize = 64;
 
 /// A search among the keys with a prefix.
 #[derive(Debug)]
@@ -59,24 +62,18 @@ impl SearchPage {
 impl KeySearch<'_> {
     /// Searches an immutable view, so writes go on meanwhile.
     pub(super) fn page(&self, source: &impl KeySource) -> SearchPage {
-        let [mut in_name, mut in_value, mut folded] = [const { String::new() }; 3];
-        fold_case(self.text, &mut in_name);
-        fold_case(self.value_text.unwrap_or_default(), &mut in_value);
-        let mut contains = |text: &str, wanted: &str| {
-            fold_case(text, &mut folded);
-            folded.contains(wanted)
-        };
+        let in_name = SearchText::new(self.text);
+        let in_value = self.value_text.map(SearchText::new);
         let (mut page, mut bytes, mut scanned_bytes) = (SearchPage::default(), 0, 0);
         let keys = source.keys_from(self.start.max(self.prefix.as_bytes()));
         for (key, handle) in keys.take_while(|(key, _)| key.starts_with(self.prefix)) {
-            let mut found = contains(&key.shown(), &in_name)
+            let mut found = in_name
+                .is_in(key.shown().as_bytes())
                 .then(|| source.record(handle))
                 .flatten();
-            if self.value_text.is_some() {
+            if let Some(in_value) = &in_value {
                 scanned_bytes += found.as_ref().map_or(0, |it| it.value.len());
-                found = found.filter(|it| {
-                    str::from_utf8(&it.value).is_ok_and(|text| contains(text, &in_value))
-                });
+                found = found.filter(|it| in_value.is_in(&it.value));
             }
             if let Some(record) = &found {
                 bytes += key.len() + record.value.len();
@@ -98,16 +95,38 @@ impl KeySearch<'_> {
     }
 }
 
-/// Replaces `out` by `text` in lower case. Both forms of the Greek sigma count as one letter.
-fn fold_case(text: &str, out: &mut String) {
-    out.clear();
-    if text.is_ascii() {
-        out.push_str(text);
-        out.make_ascii_lowercase();
-    } else {
-        let letters = text.chars().flat_map(char::to_lowercase);
-        out.extend(letters.map(|letter| if letter == 'ς' { 'σ' } else { letter }));
+/// A text that is found in any case.
+struct SearchText {
+    start: Regex,
+    /// The whole text in lower case, if `start` has only a part of it.
+    whole: Option<String>,
+}
+
+impl SearchText {
+    fn new(text: &str) -> Self {
+        let start: String = text.chars().take(PATTERN_CHARS).collect();
+        let pattern = RegexBuilder::new(&regex::escape(&start))
+            .case_insensitive(true)
+            .build();
+        Self {
+            start: pattern.expect("a short, escaped text is a valid pattern"),
+            whole: (start.len() < text.len()).then(|| lower_case(text)),
+        }
     }
+
+    /// Returns whether the bytes are UTF-8, and contain this text.
+    fn is_in(&self, bytes: &[u8]) -> bool {
+        let has_whole = |text| {
+            let whole = self.whole.as_ref();
+            whole.is_none_or(|whole| lower_case(text).contains(whole))
+        };
+        self.start.is_match(bytes) && str::from_utf8(bytes).is_ok_and(has_whole)
+    }
+}
+
+/// Both forms of the Greek sigma count as one letter.
+fn lower_case(text: &str) -> String {
+    text.to_lowercase().replace('ς', "σ")
 }
 
 #[cfg(test)]
@@ -115,6 +134,20 @@ mod tests {
     use super::*;
     use crate::http::render::tests::record;
     use crate::state::State;
+
+    #[test]
+    fn a_text_is_found_in_any_case_and_is_no_pattern() {
+        let finds = |text: &str, value: &str| SearchText::new(text).is_in(value.as_bytes());
+        assert!(finds("CAFÉ", "un café noir") && finds("привет", "ПРИВЕТ"));
+        assert!(finds("οδος", "ΟΔΟΣΑ") && finds("", ""));
+        assert!(finds("a.(b #", "A.(B #") && !finds("a.c", "abc") && !finds("e", "é"));
+        assert!(!SearchText::new("a").is_in(b"a\xff"));
+
+        let long = "ä".repeat(2_000);
+        let text = format!("{long}σ");
+        assert!(finds(&text, &format!("x{}Σ", long.to_uppercase())));
+        assert!(!finds(&text, &long.repeat(100)));
+    }
 
     #[test]
     fn a_search_ends_at_its_scan_limit_and_continues_there() {
