@@ -260,6 +260,12 @@ async fn a_stream_of_lines_is_the_whole_prefix() {
         assert_eq!(record["value"], format!("value {number}"), "{line}");
     }
     assert_eq!(text.lines().count(), 2_500);
+    assert_eq!(stream.expect_header("conclave-count"), "2500");
+    let request =
+        Request::get("/api/keys?prefix=a/&start=a/2490").header("Accept", "application/x-ndjson");
+    let rest = node.send(&request).await.expect_status(200);
+    assert_eq!(rest.text().lines().count(), 10);
+    assert_eq!(rest.expect_header("conclave-count"), "10");
     cluster.assert_converged().await;
 }
 

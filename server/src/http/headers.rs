@@ -20,6 +20,8 @@ pub(crate) const TTL: HeaderName = HeaderName::from_static("ttl");
 pub(crate) const STORED_TYPE: HeaderName = HeaderName::from_static("conclave-content-type");
 pub(crate) const TTL_MS: HeaderName = HeaderName::from_static("conclave-ttl-ms");
 pub(crate) const LEASE: HeaderName = HeaderName::from_static("conclave-lease");
+/// The number of lines of an NDJSON listing.
+pub(crate) const COUNT: HeaderName = HeaderName::from_static("conclave-count");
 /// Identifies the values of a multi-master key that a client has seen.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("conclave-context");
 const VALUES: HeaderName = HeaderName::from_static("conclave-values");

@@ -29,7 +29,7 @@ use crate::http::request::params::{Params, bounded};
 use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
 use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
-use crate::runtime::clock;
+use crate::runtime::{self, clock};
 use crate::serving::Edge;
 use crate::state::listing::{self, ListEntry, Listing, Page};
 use crate::state::{Key, KeySource};
@@ -68,7 +68,10 @@ pub(crate) async fn list(
             .await?
             .view(&options)
             .await?;
-        return Ok(stream_lines(answer, query));
+        let turn = edge.budget().page_turn().await?;
+        let counted = runtime::blocking(move || (stream_lines(answer, query), turn)).await;
+        let (response, _turn) = counted.map_err(|error| Failure::internal(&error))?;
+        return Ok(response);
     }
     // Take the time before the read, so that later pages never understate the age of their data.
     let requested_at = clock::now();
@@ -449,15 +452,26 @@ fn accepts_lines(headers: &HeaderMap) -> bool {
 }
 
 /// Streams the keys with the prefix as NDJSON, from one immutable view. Chunks are rendered on
-/// demand, so a slow client keeps only the view and one chunk in memory.
+/// demand, so a slow client keeps only the view and one chunk in memory. Counts the keys first, which
+/// walks them all.
 fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     let Answer { value: view, meta } = answer;
+    let from = query.start.as_bytes().max(query.prefix.as_bytes());
+    let count = view
+        .state
+        .keys_from(from)
+        .take_while(|(key, _)| key.starts_with(&query.prefix))
+        .count();
     let start = Some(query.start.clone());
     let lines = stream::unfold((view, query, start), |(view, query, start)| async move {
         let (chunk, next) = chunk_of_lines(&view.state, view.state.log_time_ms(), &query, &start?);
         (!chunk.is_empty()).then(|| (Ok::<_, Infallible>(chunk), (view, query, next)))
     });
-    lines_response(Body::from_stream(lines), &meta)
+    let mut response = lines_response(Body::from_stream(lines), &meta);
+
+    // Behind a proxy that uses HTTP/1.0, a broken stream ends like a whole one.
+    response.headers_mut().insert(headers::COUNT, count.into());
+    response
 }
 
 fn lines_response(lines: Body, meta: &AnswerMeta) -> Response {
