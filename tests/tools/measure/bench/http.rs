@@ -76,6 +76,9 @@ impl<const PLAIN: bool> Http<PLAIN> {
 
     fn render(&mut self, request: BenchRequest<'_>) -> io::Result<()> {
         match request {
+            BenchRequest::Get { key, level: "" } => {
+                self.render_get(format_args!("/api/keys/{key}"))
+            }
             BenchRequest::Get { key, level } => {
                 self.render_get(format_args!("/api/keys/{key}?level={level}"))
             }

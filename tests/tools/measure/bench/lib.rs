@@ -6,6 +6,7 @@
 #![expect(clippy::print_stdout, reason = "prints the results")]
 
 mod beside;
+mod commands;
 mod consul;
 mod distance;
 mod etcd;
@@ -65,10 +66,18 @@ pub fn main() -> Result<()> {
         return runtime.block_on(distance::run(&options, Duration::from_millis(milliseconds)));
     }
     if let Some(other) = &options.beside {
+        if options.everyday {
+            let other = other.canonicalize();
+            let other = other.context("the build of --beside cannot be found")?;
+            return runtime.block_on(everyday::run(&options, &other));
+        }
         return beside::run(&runtime, &options, other);
     }
     if let Some(binary) = &options.binary {
         use_binary(binary)?;
+    }
+    if options.commands {
+        return runtime.block_on(commands::run(&options));
     }
     if options.read_replicas {
         return read_replicas::run(&runtime, &options);

@@ -28,8 +28,8 @@ pub(crate) struct Options {
     /// Duration of each measurement; 2 with --rtt, 3 with --everyday or --sharing, or else 1 with --beside.
     #[arg(long, default_value = "10", value_parser = seconds)]
     #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "2"))]
-    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "1"))]
     #[arg(default_value_if("everyday", "true", "3"))]
+    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "1"))]
     #[arg(default_value_if("sharing", "true", "3"))]
     pub(crate) seconds: Duration,
     /// Number of keys that the requests are spread over.
@@ -68,18 +68,26 @@ pub(crate) struct Options {
     /// default limit of a history.
     #[arg(long, default_value = "1000000", value_parser = at_least::<u64>(1_000), requires = "growth")]
     pub(crate) revisions: u64,
-    /// Measure everyday jobs beside --etcd: a quiet cluster, leases, locks, large values and listings.
+    /// Measure everyday jobs with --etcd or --beside: a quiet cluster, leases, locks, large values and listings.
     /// Prints latency, processor time and disk bytes. `--only quiet` takes two minutes.
-    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]
+    #[arg(long, conflicts_with_all = ["urls", "secure", "profile", "growth", "single_node"])]
     #[arg(conflicts_with_all = ["rtt", "streams", "keys", "value_bytes", "read_replicas"])]
     pub(crate) everyday: bool,
+    /// Measure whole commands, such as `get` and `ls -r`: with all nodes up, and with the first address silent.
+    #[arg(long, conflicts_with_all = ["urls", "etcd", "consul", "beside", "rtt", "restart"])]
+    #[arg(conflicts_with_all = ["keys", "only", "profile", "secure", "plain", "streams"])]
+    #[arg(conflicts_with_all = ["growth", "read_replicas"])]
+    pub(crate) commands: bool,
+    /// With --beside: compare single nodes instead of clusters of three.
+    #[arg(long, requires = "beside", conflicts_with_all = ["rtt", "etcd", "consul"])]
+    pub(crate) single_node: bool,
     /// Measure increments against compare-and-swap in --etcd, a semaphore against a mutex, and puts with
     /// 1,000 quotas against puts without. Exits with 1 if a median ratio is below its bar.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]
     #[arg(conflicts_with_all = ["rtt", "streams", "keys", "read_replicas", "everyday", "etcd_api"])]
     pub(crate) sharing: bool,
     /// Compare with another server build, and print each row's median ratio with its 95 % interval.
-    /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
+    /// Exits with 1 if a whole interval is below 0.98. A read without a level has lower bars.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]
     pub(crate) beside: Option<PathBuf>,
     /// Put this round trip between the nodes, and measure the latency of single calls instead, on the
@@ -92,12 +100,13 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with_all = ["urls", "etcd", "consul", "beside", "rtt", "restart"])]
     #[arg(conflicts_with_all = ["keys", "only", "inmem", "profile", "secure", "plain", "streams"])]
     pub(crate) read_replicas: bool,
-    /// Measurements of each row per system, of which the median counts; 5 with --everyday or --sharing, and
-    /// 60 with --beside unless --rtt is given.
+    /// Measurements of each row per system, of which the median counts; 5 with --everyday, --sharing or
+    /// --commands, and else 60 with --beside unless --rtt is given.
     #[arg(long, default_value = "1", value_parser = at_least::<u64>(1))]
     #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "1"))]
-    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "60"))]
     #[arg(default_value_if("everyday", "true", "5"))]
+    #[arg(default_value_if("beside", ArgPredicate::IsPresent, "60"))]
+    #[arg(default_value_if("commands", "true", "5"))]
     #[arg(default_value_if("sharing", "true", "5"))]
     pub(crate) repeat: u64,
     /// Also print the processor time of a put by thread.
@@ -144,10 +153,15 @@ impl Options {
             options.etcd.is_none() || options.value_bytes <= BESIDE_ETCD,
             "values of more than {BESIDE_ETCD} bytes cannot be used with --etcd"
         );
+        ensure!(
+            !options.everyday || options.etcd.is_some() || options.beside.is_some(),
+            "--everyday needs --etcd or --beside"
+        );
         let (least, most) = (median::LEAST, median::MOST);
         ensure!(
             options.beside.is_none()
                 || options.rtt.is_some()
+                || options.everyday
                 || (least..=most).contains(&options.repeat),
             "--repeat with --beside must be {least} to {most} to compute a 95 % confidence interval"
         );

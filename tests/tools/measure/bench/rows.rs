@@ -81,6 +81,7 @@ impl BenchRow {
             BenchOp::Mix => "mix",
             BenchOp::Get("stale") => "get stale",
             BenchOp::Get("default") => "get default",
+            BenchOp::Get("") => "get without a level",
             BenchOp::Get(_) => "get consistent",
         };
         let plural = if self.clients == 1 { "" } else { "s" };

@@ -66,7 +66,7 @@ impl Target {
         Ok(target)
     }
 
-    /// Starts three Conclave nodes from `binary`, or by default from the binary under test.
+    /// Starts the Conclave nodes from `binary`, or by default from the binary under test.
     ///
     /// # Errors
     ///
@@ -74,6 +74,7 @@ impl Target {
     pub(crate) async fn open_binary(options: &Options, binary: Option<&Path>) -> Result<Self> {
         let args: Vec<_> = options.inmem.then_some("-inmem").into_iter().collect();
         let nodes = Cluster::builder().args(&args).binary(binary);
+        let nodes = nodes.nodes(if options.single_node { 1 } else { 3 });
         let nodes = if options.secure {
             nodes.secured()
         } else {

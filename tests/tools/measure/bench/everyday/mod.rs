@@ -1,4 +1,5 @@
-//! `--everyday`: the jobs of a cluster that is not saturated by puts and gets, beside etcd.
+//! `--everyday`: the jobs of a cluster that is not saturated by puts and gets, beside etcd or
+//! another build.
 //!
 //! One gRPC client drives both systems. Each job gets new clusters, which work in turns.
 
@@ -32,12 +33,12 @@ const FIGURES: [&str; 7] = [
 
 type RoundFigures = [f64; FIGURES.len()];
 
-/// Prints one row for each job that `--only` selects.
+/// Prints one row for each job that `--only` selects. `other` is the program of `--etcd` or `--beside`.
 ///
 /// # Errors
 ///
 /// No job is selected, or a cluster does not start.
-pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
+pub(crate) async fn run(options: &Options, other: &Path) -> Result<()> {
     let is_wanted = |job: &EverydayJob| options.only.iter().any(|it| job.name.contains(it));
     let jobs: Vec<_> = JOBS.into_iter().filter(is_wanted).collect();
     ensure!(
@@ -45,16 +46,19 @@ pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
         "--only selects no row; with --everyday, rows have names such as `{}`",
         JOBS[0].name
     );
+    let name = match options.beside {
+        Some(_) => other.display().to_string(),
+        None => etcd::version(other)?,
+    };
     println!(
-        "Conclave / {} (ratio): medians of {} rounds, in turns. Processor time and disk bytes are \
+        "Conclave / {name} (ratio): medians of {} rounds, in turns. Processor time and disk bytes are \
          the sum of three nodes.\n",
-        etcd::version(etcd)?,
         options.repeat
     );
     println!("| job | {} |", FIGURES.join(" | "));
     println!("|---|{}", "---:|".repeat(FIGURES.len()));
     for job in jobs {
-        let rounds = in_turns(options, etcd, job).await?;
+        let rounds = in_turns(options, other, job).await?;
         let cells = Vec::from_iter((0..FIGURES.len()).map(|figure| cell(&rounds, figure)));
         println!("| {} | {} |", job.name, cells.join(" | "));
         std::io::stdout().flush()?;
@@ -62,19 +66,24 @@ pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns Conclave's and etcd's figures of each round.
+/// Returns Conclave's and the other system's figures of each round.
 async fn in_turns(
     options: &Options,
-    etcd: &Path,
+    other: &Path,
     job: EverydayJob,
 ) -> Result<Vec<[RoundFigures; 2]>> {
     let options = Options {
         etcd_api: true,
         ..options.clone()
     };
+    let own = options.binary.as_deref().map(Path::canonicalize);
+    let own = own.transpose().context("the server cannot be found")?;
     let mut targets = [
-        Target::open(&options).await?,
-        Target::open_etcd(etcd, VALUE_BYTES).await?,
+        Target::open_binary(&options, own.as_deref()).await?,
+        match options.beside {
+            Some(_) => Target::open_binary(&options, Some(other)).await?,
+            None => Target::open_etcd(other, VALUE_BYTES).await?,
+        },
     ];
     for target in &targets {
         job.prepare(&target.addresses[0]).await;
