@@ -4,19 +4,16 @@
 //! keeps ("pins") the immutable state view of the first page and reads later pages from it.
 //! Concurrent writes therefore cause no gaps or duplicates.
 
+mod lines;
 mod past;
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::body::Body;
 use axum::response::Response;
-use bytes::{Bytes, BytesMut};
 use conclave_shared::{ErrorCode, Folder, KeyPage, ReadLevel, limits};
-use futures::stream;
-use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue, LINK};
+use http::header::LINK;
 use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -26,13 +23,13 @@ use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::{Params, bounded};
-use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
 use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
 use crate::runtime::{self, clock};
 use crate::serving::Edge;
 use crate::state::listing::{self, ListEntry, Listing, Page};
 use crate::state::{Key, KeySource};
+use lines::{accepts_lines, stream_lines};
 
 /// Maximum size of the keys and values in one page, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
@@ -438,75 +435,6 @@ fn page_response(
         response.headers_mut().insert(LINK, link);
     }
     Ok(response)
-}
-
-fn accepts_lines(headers: &HeaderMap) -> bool {
-    let accepts = headers
-        .get_all(ACCEPT)
-        .iter()
-        .filter_map(|accept| accept.to_str().ok());
-    accepts.flat_map(|accept| accept.split(',')).any(|range| {
-        let essence = range.split(';').next().unwrap_or_default().trim();
-        essence.eq_ignore_ascii_case("application/x-ndjson")
-    })
-}
-
-/// Streams the keys with the prefix as NDJSON, from one immutable view. Chunks are rendered on
-/// demand, so a slow client keeps only the view and one chunk in memory. Counts the keys first, which
-/// walks them all.
-fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
-    let Answer { value: view, meta } = answer;
-    let from = query.start.as_bytes().max(query.prefix.as_bytes());
-    let count = view
-        .state
-        .keys_from(from)
-        .take_while(|(key, _)| key.starts_with(&query.prefix))
-        .count();
-    let start = Some(query.start.clone());
-    let lines = stream::unfold((view, query, start), |(view, query, start)| async move {
-        let (chunk, next) = chunk_of_lines(&view.state, view.state.log_time_ms(), &query, &start?);
-        (!chunk.is_empty()).then(|| (Ok::<_, Infallible>(chunk), (view, query, next)))
-    });
-    let mut response = lines_response(Body::from_stream(lines), &meta);
-
-    // Behind a proxy that uses HTTP/1.0, a broken stream ends like a whole one.
-    response.headers_mut().insert(headers::COUNT, count.into());
-    response
-}
-
-fn lines_response(lines: Body, meta: &AnswerMeta) -> Response {
-    let mut response = Response::new(lines);
-    let head = response.headers_mut();
-    headers::put(head, meta);
-    head.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("application/x-ndjson; charset=utf-8"),
-    );
-    response
-}
-
-fn chunk_of_lines(
-    keys: &impl KeySource,
-    now_ms: u64,
-    query: &Query,
-    start: &[u8],
-) -> (Bytes, Option<Key>) {
-    let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
-    let from = start.max(query.prefix.as_bytes());
-    for (key, handle) in keys
-        .keys_from(from)
-        .take_while(|(key, _)| key.starts_with(&query.prefix))
-    {
-        if chunk.len() >= CHUNK_BYTES {
-            return (chunk.into(), Some(key.into_owned()));
-        }
-        let Some(record) = keys.record(handle) else {
-            break;
-        };
-        let line = envelope_ref(&key, &record, query.show, now_ms);
-        json_text::write_line(&mut chunk, &line);
-    }
-    (chunk.into(), None)
 }
 
 #[cfg(test)]

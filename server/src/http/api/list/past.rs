@@ -5,7 +5,8 @@ use axum::response::Response;
 use futures::future::ready;
 use futures::{StreamExt as _, stream};
 
-use super::{ListedAt, Query, chunk_of_lines, lines_response};
+use super::lines::{chunk_of_lines, lines_response};
+use super::{ListedAt, Query};
 use crate::gateway::{GatewayError, ReadNeed};
 use crate::http::api::history;
 use crate::http::error::Failure;
