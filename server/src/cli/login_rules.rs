@@ -13,7 +13,6 @@ use crate::security::read_text;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
 
-/// The flags of `conclave login rules`.
 #[derive(Debug, Args)]
 pub(super) struct LoginRulesArgs {
     /// The file that a node would get with -login.

@@ -77,8 +77,8 @@ fn is_long_flag(command: &Command, argument: &OsString) -> bool {
         // `-cluster` is not `-c luster`.
         name == "help"
             || (name.starts_with('c') && name != "c")
-            || command
-                .get_arguments()
+            || (command.get_subcommands().chain([command]))
+                .flat_map(Command::get_arguments)
                 .any(|it| it.get_long() == Some(name))
     })
 }

@@ -8,6 +8,7 @@ use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Args, Command, Parser};
 use conclave_client::{Builder, Conclave};
 
+use super::stored_login;
 use super::tool::{Report, Status, ToolError};
 use crate::config::layers::{EarlyExit, without_empty_variable};
 use crate::config::values::refuse_secret_text;
@@ -82,7 +83,8 @@ pub(super) struct CredentialFlags {
     pub(super) cacert: Option<PathBuf>,
 }
 
-/// Parses the arguments of a command or its subcommands, which may have these flags.
+/// Parses the arguments of a command or its subcommands, which may have these flags. Without
+/// credentials, the token that `conclave login` has stored is the default of `-token`.
 pub(super) fn matches_of(
     command: Command,
     arguments: &[OsString],
@@ -99,7 +101,7 @@ pub(super) fn matches_of(
     let command = command
         .mut_args(prepare)
         .mut_subcommands(|inner| inner.mut_args(prepare));
-    let matches = command.try_get_matches_from(arguments)?;
+    let matches = command.clone().try_get_matches_from(arguments)?;
     let flags = matches.subcommand().map_or(&matches, |(_, inner)| inner);
     let file = |name| flags.try_get_one::<PathBuf>(name).unwrap_or_default();
     refuse_secret_text(
@@ -107,7 +109,19 @@ pub(super) fn matches_of(
             .into_iter()
             .filter_map(file),
     )?;
-    Ok(matches)
+    let Some(stored) = stored_login::for_command(flags) else {
+        return Ok(matches);
+    };
+    let with_stored = |flag: Arg| {
+        if flag.get_long() != Some("token") {
+            return flag;
+        }
+        flag.default_value(stored.clone().into_os_string())
+    };
+    let command = command
+        .mut_args(with_stored)
+        .mut_subcommands(|inner| inner.mut_args(with_stored));
+    Ok(command.try_get_matches_from(arguments)?)
 }
 
 pub(super) fn run(command: &SecretCommand) -> Result<Report, ToolError> {
@@ -155,6 +169,12 @@ pub(super) fn authorities(cacert: Option<&Path>) -> Result<PathBuf, ToolError> {
         .ok_or_else(|| ToolError::new(Status::Usage, "TLS needs --cacert FILE"))
 }
 
+/// Returns the certificates in the file of [`authorities`].
+pub(super) fn trusted_certificates(cacert: Option<&Path>) -> Result<String, ToolError> {
+    let path = &authorities(cacert)?;
+    read_certificates(path).map_err(|error| ToolError::reading(path, &error))
+}
+
 impl CredentialFlags {
     pub(super) const fn logs_in(&self) -> bool {
         self.token.is_some() || self.secret.is_some()
@@ -194,6 +214,7 @@ impl CredentialFlags {
         let mut builder = Conclave::builder(addresses).unguarded();
         if let Some(path) = &self.token {
             let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
+            stored_login::note_use(path);
             let path = path.clone();
             builder = builder.token(token.expose()).token_source(move || {
                 // Opening a pipe again would block.
@@ -208,9 +229,7 @@ impl CredentialFlags {
         let has_https = addresses.to_ascii_lowercase().contains("https://");
         let needs_authorities = self.token.is_some() || (has_https && self.secret.is_none());
         if needs_authorities || self.cacert.is_some() {
-            let path = &authorities(self.cacert.as_deref())?;
-            let pem = read_certificates(path).map_err(|error| ToolError::reading(path, &error))?;
-            builder = builder.certificates(pem);
+            builder = builder.certificates(trusted_certificates(self.cacert.as_deref())?);
         }
         Ok(builder)
     }

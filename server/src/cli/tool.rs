@@ -10,6 +10,7 @@ use conclave_client::ErrorKind;
 use conclave_shared::memory_limit::MemoryLimit;
 
 use super::revisions::date;
+use super::stored_login;
 use crate::multi::state_file::MultiTotals;
 use crate::runtime::clock;
 use crate::storage::{DirectoryError, StateSummary};
@@ -17,7 +18,7 @@ use crate::storage::{DirectoryError, StateSummary};
 /// Returns the advice for a tool that was started without credentials.
 #[expect(clippy::disallowed_methods, reason = "this variable is no flag")]
 pub(super) fn how_to_log_in() -> String {
-    let advice = "add -secret FILE, or -token FILE -cacert FILE";
+    let advice = "add -secret FILE, or -token FILE -cacert FILE, or run conclave login";
     match std::env::var_os("CONCLAVE_TOKEN").is_some_and(|it| !it.is_empty()) {
         true => format!(
             "{advice}. CONCLAVE_TOKEN is set, but not used: write the token to a file, and name \
@@ -124,6 +125,9 @@ impl From<conclave_client::Error> for ToolError {
             _ => Status::Unavailable,
         };
         let lacks_login = matches!(error.code(), Some("tls_required" | "unauthenticated"));
+        // Without a code, TLS has failed.
+        let is_of_stored_token =
+            stored_login::is_in_use() && (lacks_login || error.code().is_none());
         Self::new(
             status,
             match (status, error.request_id()) {
@@ -131,6 +135,9 @@ impl From<conclave_client::Error> for ToolError {
                     format!("the outcome of the request {id} is unknown: {error}")
                 }
                 (Status::Busy, None) => format!("the outcome is unknown: {error}"),
+                (Status::Denied, _) if is_of_stored_token => format!(
+                    "{error}; the stored token was used: conclave login renews it, and conclave logout deletes it"
+                ),
                 (Status::Denied, _) if lacks_login => format!("{error}; {}", how_to_log_in()),
                 (Status::Unavailable, _) if error.code().is_none() => {
                     format!("cannot reach the cluster: {error}")

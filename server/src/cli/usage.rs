@@ -33,6 +33,7 @@ Client commands:
   locks, unlock, leases     list the locks; break one; list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
   status, members, ready    show the cluster's health; change its members; probe a node
+  login, logout             get a token from your identity provider; delete it
 They call the nodes in --addr, -c FILE or CONCLAVE_ADDR, by default localhost:11000.
 
 Node:

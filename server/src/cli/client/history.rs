@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel, Request, WriteRequest};
+use conclave_shared::api::login::split_login_name;
 use conclave_shared::limits::CLIENT_LABEL_BYTES;
 use conclave_shared::{KeyHistory, KeyVersion, RequestOutcome};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -12,6 +13,7 @@ use serde_json::value::RawValue;
 
 use super::connection::{ClusterFlags, WriteFlags};
 use super::key_name::{self, KeyArgument};
+use super::names::NameFlags;
 use super::terminal::{Table, print_line, wall_time};
 use super::{CommandResult, folders, say};
 use crate::cli::tool::{Status, ToolError};
@@ -35,6 +37,8 @@ pub(in crate::cli) struct HistoryFlags {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    names: NameFlags,
+    #[command(flatten)]
     connection: ClusterFlags,
 }
 
@@ -54,18 +58,26 @@ impl Author {
         Ok(Self(name))
     }
 
-    pub(super) fn name(&self) -> &str {
-        &self.0
+    /// Returns the text that all of the author's labels contain. The hint in a log-in's name changes
+    /// with the person's email address, so only the hash counts.
+    pub(super) fn lasting_part(&self) -> &str {
+        split_login_name(&self.0).map_or(&self.0, |(_, hash)| hash)
     }
 
     /// Returns true if a change with this client label is the author's.
     pub(super) fn has_written(&self, label: Option<&str>) -> bool {
-        label.and_then(|label| label.split('/').next()) == Some(self.name())
+        let Some(name) = label.and_then(|label| label.split('/').next()) else {
+            return false;
+        };
+        match (split_login_name(name), split_login_name(&self.0)) {
+            (Some((_, hash)), Some((_, own))) => hash == own,
+            _ => name == self.0,
+        }
     }
 
     pub(super) fn say_none_found(&self) {
         say(&format!(
-            "no kept change is by `{}`; --by takes a token's whole name",
+            "no kept change is by `{}`; --by takes a token's whole name, which --whole-names shows",
             self.0
         ));
     }
@@ -95,7 +107,7 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
     }
     let Some(key) = &flags.key else {
         let prefix = flags.prefix.as_deref().unwrap_or_default();
-        return folders::revisions::run(connection, prefix, by, flags.json).await;
+        return folders::revisions::run(connection, prefix, by, flags.names, flags.json).await;
     };
     let (cluster, level) = (connection.open()?, connection.level);
     let key = key_name::decode(key, flags.key_base64)?;
@@ -114,7 +126,8 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
             all.filter(|(version, _)| is_selected(version))
                 .try_for_each(|(_, json)| print_line(json.get()))?;
         } else {
-            table.print(page.versions.iter().filter(|it| is_selected(it)).map(row))?;
+            let selected = page.versions.iter().filter(|it| is_selected(it));
+            table.print(selected.map(|it| row(it, flags.names)))?;
         }
         oldest = page.versions.last().map(|it| it.revision).or(oldest);
         match page.versions.last().filter(|_| page.more) {
@@ -164,12 +177,12 @@ async fn offer_replaced(
     Ok(())
 }
 
-fn row(version: &KeyVersion) -> [String; 4] {
+fn row(version: &KeyVersion, names: NameFlags) -> [String; 4] {
     [
         version.revision.to_string(),
         wall_time(version.wall_time_ms),
         version.change.clone(),
-        version.client.clone().unwrap_or("-".to_owned()),
+        names.cell(version.client.as_deref()),
     ]
 }
 
@@ -268,5 +281,14 @@ mod tests {
 
         let long = "a".repeat(CLIENT_LABEL_BYTES + 1);
         assert!(Author::parse(&long).unwrap().has_written(Some(&long[1..])));
+    }
+
+    #[test]
+    fn a_person_stays_the_author_after_a_change_of_the_email_address() {
+        let author = Author::parse("ada--abcdefgh234567ab").unwrap();
+        assert!(author.has_written(Some("lovelace--abcdefgh234567ab/a@b")));
+        for label in ["ada", "ada--abcdefgh234567ac", "abcdefgh234567ab"] {
+            assert!(!author.has_written(Some(label)), "{label}");
+        }
     }
 }

@@ -5,6 +5,7 @@ use conclave_client::{Conclave, Lease};
 
 use super::CommandResult;
 use super::connection::{ClusterFlags, GuardFlags};
+use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
@@ -31,6 +32,8 @@ pub(in crate::cli) struct LeasesFlags {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    names: NameFlags,
+    #[command(flatten)]
     guard: GuardFlags,
     #[command(flatten)]
     connection: ClusterFlags,
@@ -39,8 +42,8 @@ pub(in crate::cli) struct LeasesFlags {
 pub(super) async fn run(flags: LeasesFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     match flags.action.zip(flags.lease) {
-        None => list(&cluster, flags.json).await?,
-        Some((LeaseVerb::Show, id)) => show(&cluster, id, flags.json).await?,
+        None => list(&cluster, &flags).await?,
+        Some((LeaseVerb::Show, id)) => show(&cluster, id, &flags).await?,
         Some((LeaseVerb::Revoke, id)) => {
             let written = cluster.revoke_lease(id).send().await?;
             print_line(&match flags.json {
@@ -52,36 +55,36 @@ pub(super) async fn run(flags: LeasesFlags) -> CommandResult {
     Ok(0)
 }
 
-async fn list(cluster: &Conclave, is_json: bool) -> Result<(), ToolError> {
+async fn list(cluster: &Conclave, flags: &LeasesFlags) -> Result<(), ToolError> {
     let (mut listing, mut table) = (cluster.leases(), Table::new(HEADINGS));
     while let Some(leases) = listing.next_page().await? {
-        match is_json {
+        match flags.json {
             true => leases.iter().try_for_each(|it| print_line(&it.json))?,
-            false => table.print(leases.iter().map(row))?,
+            false => table.print(leases.iter().map(|it| row(it, flags.names)))?,
         }
     }
     Ok(())
 }
 
-async fn show(cluster: &Conclave, id: u64, is_json: bool) -> Result<(), ToolError> {
+async fn show(cluster: &Conclave, id: u64, flags: &LeasesFlags) -> Result<(), ToolError> {
     let Some(lease) = cluster.lease(id).await? else {
         return Err(ToolError::new(Status::No, format!("no lease {id}")));
     };
-    if is_json {
+    if flags.json {
         return print_line(&lease.json);
     }
-    Table::new(HEADINGS).print([row(&lease)])?;
+    Table::new(HEADINGS).print([row(&lease, flags.names)])?;
     let keys = lease.keys.iter().flatten();
     let lines = keys.map(|key| escape_controls(key) + "\n");
     print(lines.collect::<String>().as_bytes())
 }
 
-fn row(lease: &Lease) -> [String; 5] {
+fn row(lease: &Lease, names: NameFlags) -> [String; 5] {
     [
         lease.id.to_string(),
         seconds(Some(lease.ttl)),
         seconds(Some(lease.granted_ttl)),
         lease.key_count.to_string(),
-        lease.owner.clone().unwrap_or("-".to_owned()),
+        names.cell(lease.owner.as_deref()),
     ]
 }

@@ -7,6 +7,7 @@ use conclave_client::{Conclave, Listing, Page, Record};
 use conclave_shared::api::multi::MultiKey;
 
 use super::connection::ClusterFlags;
+use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds, wall_time};
 use super::{CommandResult, key_name, multi, say};
 use crate::cli::tool::{Status, ToolError};
@@ -43,6 +44,8 @@ pub(in crate::cli) struct ListFlags {
     /// Print the API's JSON with values, one key per line.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    names: NameFlags,
     #[command(flatten)]
     point: ListingPointFlags,
     #[command(flatten)]
@@ -206,7 +209,14 @@ impl NamePrinter<'_> {
             return self.table.print(entries.into_iter().map(|entry| {
                 let [revision, size, ttl, time, author] = entry.details;
                 let name = key_name::shown(&short(&entry.name));
-                [revision, size, ttl, name, time, author]
+                [
+                    revision,
+                    size,
+                    ttl,
+                    name,
+                    time,
+                    flags.names.cell(Some(&author)),
+                ]
             }));
         }
         let line = |entry: ListedName| match (flags.json, flags.null) {

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 use super::CommandResult;
 use super::connection::{ClusterFlags, WriteFlags};
+use super::names::NameFlags;
 use super::terminal::{Table, print_line, seconds};
 use crate::cli::tool::{Status, ToolError};
 
@@ -20,6 +21,8 @@ pub(in crate::cli) struct LocksFlags {
     /// Print the API's JSON, one lock per line.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    names: NameFlags,
     #[command(flatten)]
     connection: ClusterFlags,
 }
@@ -45,7 +48,7 @@ pub(super) async fn list(flags: LocksFlags) -> CommandResult {
                 .iter()
                 .try_for_each(|json| print_line(json.get()))?;
         } else {
-            table.print(page.locks.iter().flat_map(rows))?;
+            table.print(page.locks.iter().flat_map(|it| rows(it, flags.names)))?;
         }
         next = page.next;
     }
@@ -63,11 +66,11 @@ pub(super) fn holders(lock: &LockInfo) -> &[LockHolder] {
 }
 
 /// Returns one row for each holder.
-fn rows(lock: &LockInfo) -> impl Iterator<Item = [String; 6]> {
-    holders(lock).iter().map(|holder| {
+fn rows(lock: &LockInfo, names: NameFlags) -> impl Iterator<Item = [String; 6]> {
+    holders(lock).iter().map(move |holder| {
         [
             holder.token.to_string(),
-            holder.owner.clone(),
+            names.cell(Some(&holder.owner)),
             holder.node.clone(),
             seconds(Some(Duration::from_millis(holder.ttl_ms))),
             lock.next.len().to_string(),

@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 use super::{folder_name, report, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::history::Author;
+use crate::cli::client::names::NameFlags;
 use crate::cli::client::terminal::{Table, print_line, wall_time};
 use crate::cli::client::{CommandResult, say};
 
@@ -52,7 +53,7 @@ impl FolderRevision {
         }
     }
 
-    fn into_row(self) -> [String; 5] {
+    fn into_row(self, authors: NameFlags) -> [String; 5] {
         let more = self.summary.writes() - self.names.len() as u64;
         let mut names = Vec::from_iter(self.names).join(", ");
         if more > 0 {
@@ -62,7 +63,7 @@ impl FolderRevision {
             self.first.revision.to_string(),
             wall_time(self.first.wall_time_ms),
             report::counts(&self.summary),
-            self.first.client.unwrap_or("-".to_owned()),
+            authors.cell(self.first.client.as_deref()),
             names,
         ]
     }
@@ -72,6 +73,7 @@ pub(in crate::cli::client) async fn run(
     connection: &ClusterFlags,
     prefix: &str,
     by: Option<&Author>,
+    authors: NameFlags,
     is_json: bool,
 ) -> CommandResult {
     let (cluster, folder) = (connection.open()?, folder_name(prefix));
@@ -91,7 +93,7 @@ pub(in crate::cli::client) async fn run(
         .query("min_revision", now.revision);
     if let Some(by) = by {
         // The node selects every label that contains the name, also one that merely claims it.
-        first = first.query("client", by.name());
+        first = first.query("client", by.lasting_part());
     }
     let is_selected = |it: &KeyChange| by.is_none_or(|by| by.has_written(it.client.as_deref()));
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
@@ -108,7 +110,7 @@ pub(in crate::cli::client) async fn run(
         } else {
             page.events.retain(is_selected);
             let complete = group(&page, &folder, &mut open);
-            table.print(complete.into_iter().map(FolderRevision::into_row))?;
+            table.print(complete.into_iter().map(|it| it.into_row(authors)))?;
         }
         let Some(next) = page.next else {
             if !is_found && let Some(by) = by {
