@@ -8,12 +8,12 @@ use leptos_router::{
 use wasm_bindgen::JsCast;
 
 use crate::{
-    api::{Claims, Health, Live, Login, plans::Plans},
+    api::{Claims, Health, Live, Login, plans::Plans, provider::login_path},
     browser::{base, ignore_second_clicks, spawn_apart},
     model::address::Screen,
     pages::page,
     parts::{Toasts, UnsavedDrafts, follow_hidden_values},
-    shell::{Shell, show_crashes},
+    shell::{Shell, login_page, show_crashes},
 };
 
 /// Replaces the static "opening" text of the page by the dashboard.
@@ -24,10 +24,20 @@ pub fn mount() {
     show_crashes();
     let is_restored = RwSignal::new(false);
     let opening = host.first_element_child();
-    let app = move || move || is_restored.get().then(App);
+    let is_login = window().location().pathname() == Ok(login_path());
+    let content = move || {
+        if is_login {
+            login_page()
+        } else {
+            App().into_any()
+        }
+    };
+    let app = move || move || is_restored.get().then(content);
     mount_to(host.unchecked_into(), app).forget();
     spawn_apart(async move {
-        Login::restore().await;
+        if !is_login {
+            Login::restore().await;
+        }
         opening.inspect(|text| text.remove());
         is_restored.set(true);
     });
@@ -36,6 +46,7 @@ pub fn mount() {
 #[component]
 fn App() -> impl IntoView {
     Login::of_tab().follow_other_tabs();
+    Login::of_tab().follow_permissions();
     Login::of_tab().skip_second_question();
     follow_hidden_values();
     ignore_second_clicks();
@@ -58,6 +69,7 @@ fn App() -> impl IntoView {
                     <Route path=path!("events") view=|| page(Screen::Events) />
                     <Route path=path!("lab") view=|| page(Screen::Lab) />
                     <Route path=path!("metrics") view=|| page(Screen::Metrics) />
+                    <Route path=path!("access") view=|| page(Screen::Access) />
                     <Route path=path!("") view=|| page(Screen::Overview) />
                 </FlatRoutes>
             </Shell>

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use conclave_shared::{Problem, etag};
 use gloo_net::http::{Headers, Method, RequestBuilder, Response};
 use leptos::prelude::*;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{AbortController, AbortSignal};
 
@@ -15,10 +15,7 @@ use super::{
     transfer::{Deadline, upload_ms},
 };
 use crate::browser::{allow_second_click, node_url};
-use crate::model::{
-    access::{BrowserToken, is_private},
-    failure::ApiError,
-};
+use crate::model::{access::is_private, failure::ApiError};
 
 /// Default limit on the silence before and within a response. A node completes or fails a write
 /// within one election timeout plus one lease.
@@ -106,8 +103,8 @@ impl FetchRequest {
     }
 
     /// Sends this token instead of the tab's, even while the log-in screen is shown.
-    pub(super) fn trying(mut self, token: Option<&BrowserToken>) -> Self {
-        self.token = token.map(|token| token.text.clone());
+    pub(super) fn trying(mut self, token: Option<&str>) -> Self {
+        self.token = token.map(str::to_owned);
         self.is_trial = true;
         self
     }
@@ -143,6 +140,11 @@ impl FetchRequest {
 
     pub(crate) fn text(self, body: &str) -> Self {
         self.body(JsValue::from_str(body))
+    }
+
+    pub(crate) fn json_body(self, body: &impl Serialize) -> Self {
+        self.header("content-type", "application/json")
+            .text(&serde_json::to_string(body).unwrap_or_default())
     }
 
     pub(crate) fn body(mut self, body: JsValue) -> Self {

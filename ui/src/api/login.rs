@@ -1,13 +1,16 @@
 //! The tab's token. It is used only after the node has asked for one, so an open node never gets it.
 
-use conclave_shared::{ErrorCode, api::access::Permission};
+use conclave_shared::{
+    ErrorCode,
+    api::{access::Permission, tokens::TokenKind},
+};
 use leptos::prelude::*;
 
 use super::http::{FetchRequest, is_https, page_origin};
 use crate::{
-    browser::{forget, listen, spawn_apart, store, stored},
+    browser::{every, forget, is_hidden, listen, spawn_apart, store, stored},
     model::{
-        access::{BrowserToken, ListedNames, is_private, lack_of},
+        access::{BrowserToken, ListedNames, find_token, is_private, lack_of},
         failure::{ApiError, UserMessage},
         news::Interest,
     },
@@ -17,6 +20,8 @@ use crate::{
 const KEPT: &str = "conclave.token";
 /// Local storage key of a mark that lasts from a log-out to the next log-in.
 const LOGGED_OUT: &str = "conclave.logged-out";
+/// Interval between two reads of a recorded token's permissions, milliseconds.
+const PERMISSIONS_INTERVAL_MS: u64 = 5_000;
 
 thread_local! {
     // Not a context, because detached tasks send requests too.
@@ -59,19 +64,32 @@ impl Login {
     /// before the first request.
     pub(crate) async fn restore() {
         let login = Self::of_tab();
-        if stored(KEPT).is_some() && verify(None).await.is_err_and(|why| needs_login(&why)) {
+        if stored(KEPT).is_some() && identify(None).await.is_err_and(|why| needs_login(&why)) {
             login.check().await;
         }
     }
 
-    /// Logs in and out together with the other tabs of this node.
+    /// Logs in, renews and logs out together with the other tabs of this node.
     pub(crate) fn follow_other_tabs(self) {
         let changed = move |_| match (stored(KEPT), self.is_needed()) {
             (Some(_), true) => self.recheck(),
+            (Some(kept), false) if untrack(|| self.read(|it| it.text != kept)) == Some(true) => {
+                self.recheck();
+            }
             (None, false) if self.token.with_untracked(Option::is_some) => self.log_out(),
             _ => {}
         };
         listen(&window(), "storage", Box::new(changed));
+    }
+
+    /// Follows the permissions of a recorded token, which can change without an event.
+    pub(crate) fn follow_permissions(self) {
+        every(PERMISSIONS_INTERVAL_MS, move || {
+            let kind = untrack(|| self.read(|it| it.kind));
+            if kind == Some(TokenKind::Recorded) && !self.is_needed() && !is_hidden() {
+                self.recheck();
+            }
+        });
     }
 
     /// Keeps the browser from asking about drafts that the user has given up. Called once, before
@@ -102,28 +120,33 @@ impl Login {
         if !self.is_checking.get_untracked() {
             self.is_checking.set(true);
             spawn_apart(async move {
+                let kept = stored(KEPT);
                 self.check().await;
                 self.is_checking.set(false);
+                // Another tab has logged in meanwhile.
+                if stored(KEPT).is_some_and(|it| Some(it) != kept) {
+                    self.recheck();
+                }
             });
         }
     }
 
     async fn check(self) {
         let (before, was_needed) = (self.token.get_untracked(), self.is_needed());
-        let kept = stored(KEPT).and_then(|text| BrowserToken::parse(&text).ok());
-        let token = kept
-            .or_else(|| before.clone().filter(|_| !was_needed))
+        let kept = stored(KEPT).and_then(|text| find_token(&text).ok());
+        let text = kept
+            .or_else(|| before.clone().filter(|_| !was_needed).map(|it| it.text))
             .filter(|_| is_private(&page_origin()));
-        let result = verify(token.as_ref()).await;
+        let result = identify(text.as_deref()).await;
         // The user logged in or out meanwhile.
         if self.token.get_untracked() != before || self.is_needed() != was_needed {
             return;
         }
         match result {
-            Ok(()) if token != before || was_needed => self.accept(token),
+            Ok(token) if token != before || was_needed => self.accept(token),
             Err(why) if needs_login(&why) => {
                 self.prompt
-                    .set(Some(token.map(|_| why.message()).unwrap_or_default()));
+                    .set(Some(text.map(|_| why.message()).unwrap_or_default()));
             }
             _ => {}
         }
@@ -135,12 +158,17 @@ impl Login {
     ///
     /// A message for the user.
     pub(crate) async fn log_in(self, pasted: &str) -> Result<(), UserMessage> {
-        let token = BrowserToken::parse(pasted)?;
-        verify(Some(&token)).await.map_err(|why| why.message())?;
-        forget(LOGGED_OUT);
-        store(KEPT, &token.text);
-        self.accept(Some(token));
+        let text = find_token(pasted)?;
+        let token = identify(Some(&text)).await.map_err(|why| why.message())?;
+        Self::keep(&text);
+        self.accept(token);
         Ok(())
+    }
+
+    /// Stores a token for all tabs of this node.
+    pub(super) fn keep(text: &str) {
+        forget(LOGGED_OUT);
+        store(KEPT, text);
     }
 
     /// Lets the stored token continue the drafts. A revocation bans a name, so the same person may
@@ -260,9 +288,10 @@ impl Login {
     }
 }
 
-async fn verify(token: Option<&BrowserToken>) -> Result<(), ApiError> {
-    let request = FetchRequest::get("/api/status").header("accept", "application/json");
-    request.trying(token).send().await.map(drop)
+/// Asks the node for a token's name and present permissions; `None` if the node uses no token.
+async fn identify(text: Option<&str>) -> Result<Option<BrowserToken>, ApiError> {
+    let own = FetchRequest::get("/api/whoami").trying(text).json().await?;
+    Ok(text.and_then(|text| BrowserToken::new(text, own)))
 }
 
 fn needs_login(failure: &ApiError) -> bool {

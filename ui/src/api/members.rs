@@ -10,7 +10,6 @@ use conclave_shared::api::{
     timeline::ClusterTimeline,
 };
 use gloo_net::http::Method;
-use serde::Serialize;
 
 use super::{Live, http::FetchRequest, same_node};
 use crate::model::{
@@ -69,9 +68,9 @@ pub(crate) async fn change(
 ///
 /// If the leadership transfer fails.
 pub(crate) async fn hand_over(node: &str, steps_down: bool) -> Result<String, ApiError> {
-    let body = to_json(&TransferRequest {
+    let body = TransferRequest {
         to: (!steps_down).then(|| node.to_owned()),
-    });
+    };
     let query = if steps_down {
         format!("?from={}", escape(node))
     } else {
@@ -79,7 +78,7 @@ pub(crate) async fn hand_over(node: &str, steps_down: bool) -> Result<String, Ap
     };
     let answer = FetchRequest::new(Method::POST, format!("/api/cluster/transfer{query}"))
         .timeout(CHANGE_MS)
-        .text(&body)
+        .json_body(&body)
         .send()
         .await;
     Ok(answer?.json::<TransferResult>()?.leader)
@@ -100,10 +99,6 @@ fn to(request: FetchRequest, address: Option<&str>) -> FetchRequest {
         Some(address) => request.at(address),
         None => request,
     }
-}
-
-fn to_json(body: &impl Serialize) -> String {
-    serde_json::to_string(body).unwrap_or_default()
 }
 
 /// Reads the changes of leader, quorum and members that one node has seen.

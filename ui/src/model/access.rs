@@ -7,18 +7,23 @@ use std::fmt;
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 pub use conclave_shared::address::is_loopback;
-use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
+use conclave_shared::api::{
+    access::{Permission, TOKEN_PREFIX, TokenClaims},
+    login::readable_name,
+    tokens::{OwnAccess, TokenKind},
+};
 
 use super::{events::filter::KINDS, news::Interest};
 
 /// Length of an HMAC-SHA-256 in Base64.
 const SIGNATURE_CHARS: usize = 43;
 
-/// A token and its claims.
+/// A token, and what the node has last said about it. A recorded token does not carry its permissions.
 #[derive(Clone, PartialEq, Eq)]
 pub struct BrowserToken {
     pub text: String,
     pub claims: TokenClaims,
+    pub kind: TokenKind,
 }
 
 // Leaves out the text, which must not end up in a message.
@@ -62,30 +67,42 @@ pub enum ListedNames {
     Locks,
 }
 
-impl BrowserToken {
-    /// Finds the token in pasted text, ignoring white space within it and anything around it.
-    ///
-    /// # Errors
-    ///
-    /// A message for the user if the text contains no complete token.
-    pub fn parse(pasted: &str) -> Result<Self, &'static str> {
-        let text: String = pasted.chars().filter(char::is_ascii_graphic).collect();
-        if !text.contains(TOKEN_PREFIX) {
-            return Err("This is not a token. A token starts with conclave_.");
-        }
-        text.match_indices(TOKEN_PREFIX)
-            .find_map(|(start, _)| Self::at_start(&text[start..]))
-            .ok_or("The token is incomplete or damaged. Copy all of it again.")
+/// Finds the token in pasted text, ignoring white space within it and anything around it.
+///
+/// # Errors
+///
+/// A message for the user if the text contains no complete token.
+pub fn find_token(pasted: &str) -> Result<String, &'static str> {
+    let text: String = pasted.chars().filter(char::is_ascii_graphic).collect();
+    if !text.contains(TOKEN_PREFIX) {
+        return Err("This is not a token. A token starts with conclave_.");
     }
+    text.match_indices(TOKEN_PREFIX)
+        .find_map(|(start, _)| token_at_start(&text[start..]))
+        .ok_or("The token is incomplete or damaged. Copy all of it again.")
+}
 
-    fn at_start(text: &str) -> Option<Self> {
-        let (payload, rest) = text.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
-        let signature = rest.get(..SIGNATURE_CHARS)?;
-        BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?;
-        let claims = BASE64_URL_SAFE_NO_PAD.decode(payload).ok()?;
+fn token_at_start(text: &str) -> Option<String> {
+    let (payload, rest) = text.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
+    let signature = rest.get(..SIGNATURE_CHARS)?;
+    BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?;
+    let claims = BASE64_URL_SAFE_NO_PAD.decode(payload).ok()?;
+    let is_object = claims.starts_with(b"{") && claims.ends_with(b"}");
+    is_object.then(|| format!("{TOKEN_PREFIX}{payload}.{signature}"))
+}
+
+impl BrowserToken {
+    /// Returns `None` if the node has ignored the token, because it is open.
+    #[must_use]
+    pub fn new(text: &str, own: OwnAccess) -> Option<Self> {
         Some(Self {
-            text: format!("{TOKEN_PREFIX}{payload}.{signature}"),
-            claims: serde_json::from_slice(&claims).ok()?,
+            text: text.to_owned(),
+            claims: TokenClaims {
+                name: own.name?,
+                allow: own.allow,
+                expires: own.expires_ms.map(|ms| ms / 1_000),
+            },
+            kind: own.kind,
         })
     }
 
@@ -98,7 +115,7 @@ impl BrowserToken {
         }
         format!(
             "The token {} can {}.",
-            self.claims.name,
+            readable_name(&self.claims.name),
             abilities.join(", and ")
         )
     }
@@ -232,15 +249,13 @@ mod tests {
             .split(' ')
             .map(|entry| entry.parse().unwrap())
             .collect();
-        let claims = TokenClaims {
-            name: "t".to_owned(),
+        let own = OwnAccess {
+            name: Some("t".to_owned()),
+            kind: TokenKind::Recorded,
             allow,
-            expires: None,
+            expires_ms: None,
         };
-        BrowserToken {
-            text: String::new(),
-            claims,
-        }
+        BrowserToken::new("", own).unwrap()
     }
 
     #[test]
@@ -255,18 +270,17 @@ mod tests {
             format!("conclave_token=\u{201c}{text}\u{201d}"),
             format!("{text}\nroot@n0:~#"),
         ] {
-            let token = BrowserToken::parse(&pasted).unwrap();
-            assert_eq!(token.text, text);
-            assert_eq!(token.summary(), "The token a can do everything.");
+            assert_eq!(find_token(&pasted).unwrap(), text);
         }
         for pasted in ["", "secret", start, &text[..text.len() - 1]] {
-            assert!(BrowserToken::parse(pasted).is_err(), "{pasted}");
+            assert!(find_token(pasted).is_err(), "{pasted}");
         }
     }
 
     #[test]
     fn a_permission_is_said_in_words() {
         assert_eq!(ability(&Permission::Read(String::new())), "read all keys");
+        assert_eq!(token("admin").summary(), "The token t can do everything.");
         let write = Permission::Write("app/".to_owned());
         assert_eq!(ability(&write), "change keys under “app/”");
     }

@@ -27,11 +27,12 @@ pub enum Screen {
     Events,
     Lab,
     Metrics,
+    Access,
 }
 
 impl Screen {
     /// All screens in the order of the navigation.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Overview,
         Self::Nodes,
         Self::Keys,
@@ -40,6 +41,7 @@ impl Screen {
         Self::Events,
         Self::Lab,
         Self::Metrics,
+        Self::Access,
     ];
 
     /// Returns the identifier in addresses and test ids.
@@ -54,6 +56,7 @@ impl Screen {
             Self::Events => "events",
             Self::Lab => "lab",
             Self::Metrics => "metrics",
+            Self::Access => "access",
         }
     }
 
@@ -69,6 +72,7 @@ impl Screen {
             Self::Events => "Events",
             Self::Lab => "Read levels",
             Self::Metrics => "Metrics",
+            Self::Access => "Access",
         }
     }
 

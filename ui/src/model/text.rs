@@ -1,4 +1,6 @@
-//! Formats numbers, sizes and ages.
+//! Formats numbers, sizes, ages and names.
+
+use conclave_shared::api::login::readable_name;
 
 /// Groups the digits of a number by thousands: `48,211`.
 #[must_use]
@@ -101,6 +103,20 @@ pub fn split_end(name: &str) -> (&str, &str) {
     name.split_at_checked(name.len().saturating_sub(END_BYTES))
         .filter(|(start, end)| start.len() > END_BYTES / 2 && end.is_ascii())
         .unwrap_or((name, ""))
+}
+
+/// Leaves out the hash of each name that a log-in gave: `by ada--HASH/cli` becomes `by ada/cli`.
+/// Two people can then look the same, so the whole text must be at hand.
+#[must_use]
+pub fn with_readable_names(text: &str) -> String {
+    const ENDS: [char; 3] = [' ', '/', ','];
+    let mut shown = String::new();
+    for piece in text.split_inclusive(ENDS) {
+        let word = piece.trim_end_matches(ENDS);
+        shown += readable_name(word);
+        shown += &piece[word.len()..];
+    }
+    shown
 }
 
 /// Names a time zone by its minutes ahead of UTC: `UTC`, `UTC-8`, `UTC+5:30`.
@@ -206,6 +222,17 @@ mod tests {
             "הגדרות/שרת/ראשי",
         ] {
             assert_eq!(split_end(whole), (whole, ""));
+        }
+    }
+
+    #[test]
+    fn only_the_hash_of_a_login_is_left_out() {
+        for (text, shown) in [
+            ("ada--abcdefgh234567ab", "ada"),
+            (" by ada--abcdefgh234567ab/cli, ü", " by ada/cli, ü"),
+            ("ada--laptop/cli", "ada--laptop/cli"),
+        ] {
+            assert_eq!(with_readable_names(text), shown);
         }
     }
 

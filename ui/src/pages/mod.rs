@@ -9,6 +9,7 @@ mod locks;
 mod metrics;
 mod nodes;
 mod overview;
+mod token_limit;
 
 use leptos::prelude::*;
 
@@ -27,7 +28,8 @@ pub(crate) fn start() {
 /// value stays in the document. A token that may read less rebuilds it.
 pub(crate) fn page(screen: Screen) -> AnyView {
     ViewState::provide(Some(screen));
-    let refusal = Memo::new(move |_| Login::of_tab().read(|token| access::refusal(screen, token)));
+    let refusal =
+        Memo::new(move |_| Login::of_tab().read(|token| token_limit::refusal(screen, token)));
     let live = Live::from_context();
     let has_no_data =
         Memo::new(move |_| live.diagnosis.read().is_some() && live.status.read().is_none());
@@ -41,6 +43,7 @@ pub(crate) fn page(screen: Screen) -> AnyView {
         Screen::Events => events::EventsPage().into_any(),
         Screen::Lab => lab::LabPage().into_any(),
         Screen::Metrics => metrics::MetricsPage().into_any(),
+        Screen::Access => access::page(),
     };
     let guarded = move || {
         Login::of_tab().narrowings.track();
@@ -51,8 +54,8 @@ pub(crate) fn page(screen: Screen) -> AnyView {
             return no_data(screen);
         }
         match refusal.get().flatten() {
-            None => view! { <access::TokenLimit screen /> {content()} }.into_any(),
-            Some(text) => view! { <access::NotAllowed screen text /> }.into_any(),
+            None => view! { <token_limit::TokenLimit screen /> {content()} }.into_any(),
+            Some(text) => view! { <token_limit::NotAllowed screen text /> }.into_any(),
         }
     };
     guarded.into_any()

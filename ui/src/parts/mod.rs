@@ -46,7 +46,9 @@ pub(crate) use secret::{
 };
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;
-pub(crate) use text::{Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, Title};
+pub(crate) use text::{
+    Age, ClientText, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, Title,
+};
 pub(crate) use toast::{ToastList, Toasts, toast};
 pub(crate) use trouble::TroublePanel;
 pub(crate) use view_state::{ViewState, href, link_to, member_href};

@@ -6,7 +6,11 @@ use super::{Button, aria};
 use crate::{
     api::Live,
     browser::{time_of, when},
-    model::{failure::UserMessage, seats::NodeRole, text::split_end},
+    model::{
+        failure::UserMessage,
+        seats::NodeRole,
+        text::{split_end, with_readable_names},
+    },
 };
 
 /// An icon from the sprite in `index.html`. It needs a label beside it.
@@ -105,9 +109,19 @@ pub(crate) fn Span(
 pub(crate) fn Name(
     #[prop(into)] text: Signal<String>,
     #[prop(optional)] testid: Option<&'static str>,
+    /// It names a client, so only the tooltip has the hash that a log-in adds.
+    #[prop(optional)]
+    of_client: bool,
 ) -> impl IntoView {
-    let start = move || split_end(&text.read()).0.to_owned();
-    let end = move || split_end(&text.read()).1.to_owned();
+    let shown = move || {
+        if of_client {
+            with_readable_names(&text.read())
+        } else {
+            text.get()
+        }
+    };
+    let start = move || split_end(&shown()).0.to_owned();
+    let end = move || split_end(&shown()).1.to_owned();
     // The style sheet draws the end from `data-end`. The text stays in one piece for copying.
     view! {
         <span class="one-line" data-testid=testid title=text data-end=end>
@@ -115,6 +129,17 @@ pub(crate) fn Name(
         </span>
     }
     .into_any()
+}
+
+/// An inline text that names a client. Only the tooltip has the hash that a log-in adds to a name.
+#[component]
+pub(crate) fn ClientText(
+    #[prop(into)] text: Signal<String>,
+    #[prop(optional)] class: Option<&'static str>,
+) -> impl IntoView {
+    let shown = move || with_readable_names(&text.read());
+    let whole = move || Some(text.get()).filter(|it| *it != shown());
+    view! { <span class=class title=whole>{shown}</span> }.into_any()
 }
 
 /// A term and its value in a description list.

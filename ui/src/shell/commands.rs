@@ -128,7 +128,7 @@ pub(super) fn find(query: &str, keys: &[KeyMatch], layers: Overlays) -> Vec<Pale
 fn commands(layers: Overlays) -> Vec<PaletteItem> {
     let pressing = |(word, _)| PaletteItem::new(word, "chevron-right", PaletteAction::Press);
     let mut all: Vec<_> = screen_buttons().into_iter().map(pressing).collect();
-    for screen in Screen::ALL {
+    for &screen in untrack(super::screens) {
         let go = PaletteAction::Go(Address::of(screen));
         let item = PaletteItem::new(format!("Go to {}", screen.word()), screen.as_str(), go);
         all.push(PaletteItem {

@@ -31,6 +31,7 @@ pub(super) const fn letter(screen: Screen) -> &'static str {
         Screen::Events => "e",
         Screen::Lab => "c",
         Screen::Metrics => "m",
+        Screen::Access => "a",
     }
 }
 
@@ -96,8 +97,9 @@ fn is_busy(event: &KeyboardEvent) -> bool {
 }
 
 fn go(route: ViewState, key: &str) -> bool {
-    let screen = Screen::ALL
-        .into_iter()
+    let screen = untrack(super::screens)
+        .iter()
+        .copied()
         .find(|screen| letter(*screen) == key);
     if let Some(screen) = screen {
         route.go(&Address::of(screen), false);

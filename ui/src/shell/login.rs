@@ -2,7 +2,7 @@
 
 use leptos::{html, prelude::*};
 
-use super::{BrandMark, overlays::Overlays};
+use super::{BrandMark, overlays::Overlays, provider::provider_link};
 use crate::{
     api::{Login, http::page_origin},
     model::access::is_private,
@@ -21,7 +21,7 @@ pub(super) fn LoginScreen() -> impl IntoView {
         .unwrap_or_default()
         .replacen("http:", "https:", 1);
     let body = match is_private(&page_origin()) {
-        true => view! { <LoginForm /> {drafts_question} }.into_any(),
+        true => view! { {provider_link()} <LoginForm /> {drafts_question} }.into_any(),
         false => view! {
             <p>"This page uses plain HTTP, so others could read the token."</p>
             <a class="button primary" href=with_hiding(over_https)>"Continue with HTTPS"</a>
@@ -48,7 +48,7 @@ pub(super) fn LoginScreen() -> impl IntoView {
             <div class="dialog-body">
                 <BrandMark />
                 <h1 id="login-title">{title}</h1>
-                <Line text=format!("The node at {host} is secured and needs a token.") />
+                <Line text=format!("The node at {host} is secured, so you need to log in.") />
                 {body}
             </div>
         </dialog>
@@ -99,7 +99,8 @@ fn LoginForm() -> impl IntoView {
             <p class="hint">"This browser keeps the token until you log out."</p>
         </form>
         <div class="login-help">
-            <h2>"Create a token"</h2>
+            <h2>"Get a token"</h2>
+            <p class="hint">"An administrator creates one on the screen Access. The first one comes from the cluster's secret:"</p>
             <Command text="conclave token create NAME admin -secret DIR/secret" />
             <p class="hint">
                 "NAME is your name in lower case, and DIR is a node's data directory. For less access, "

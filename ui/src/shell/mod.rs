@@ -8,6 +8,7 @@ mod login;
 mod notices;
 mod overlays;
 mod palette;
+mod provider;
 mod rail;
 mod shortcuts;
 mod status_line;
@@ -16,6 +17,7 @@ use conclave_shared::verdict::Tone;
 use leptos::prelude::*;
 
 pub(crate) use crash::show_crashes;
+pub(crate) use provider::login_page;
 
 use crate::{
     api::{Claims, Health, Live, Login},
@@ -68,6 +70,14 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
             <PlanPreview />
             <ToastList />
         </Show>
+    }
+}
+
+/// The screens that the navigation offers, with reactive tracking. Access needs a secured node.
+fn screens() -> &'static [Screen] {
+    match &Screen::ALL {
+        [others @ .., Screen::Access] if Login::of_tab().name().is_none() => others,
+        all => all,
     }
 }
 

@@ -124,6 +124,7 @@ pub(super) fn Notices() -> impl IntoView {
             <Line text=offer />
             <Button class="link-button" label="Reload" on_click=|| drop(window().location().reload()) />
         </div>
+        {super::provider::renewal_notice()}
         <LostClaims />
     }
 }

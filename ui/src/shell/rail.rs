@@ -1,6 +1,7 @@
 //! Navigation: a rail on the left, icons only on narrow screens, and a bottom bar with an overflow
 //! sheet on phones.
 
+use conclave_shared::api::login::readable_name;
 use leptos::prelude::*;
 use web_sys::{KeyboardEvent, MouseEvent};
 
@@ -63,7 +64,7 @@ pub(super) fn Rail(layers: Overlays) -> impl IntoView {
             </button>
             <div class="backdrop" on:click=move |_| is_open.set(false)></div>
             <div class="rail-sheet" id="rail-sheet" on:click=move |_| is_open.set(false)>
-                {rest.iter().map(entry).collect_view()}
+                {move || super::screens()[IN_BAR..].iter().map(entry).collect_view()}
                 <Tools layers />
             </div>
         </nav>
@@ -137,7 +138,7 @@ fn Tools(layers: Overlays) -> impl IntoView {
                     <Icon name="person" />
                     <Span
                         class="rail-word token-name"
-                        text=move || format!("Log out ({})", login.name().unwrap_or_default())
+                        text=move || format!("Log out ({})", readable_name(&login.name().unwrap_or_default()))
                     />
                 </button>
             </Show>

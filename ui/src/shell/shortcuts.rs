@@ -10,8 +10,8 @@ use crate::{
 
 #[component]
 pub(super) fn Shortcuts(layers: Overlays) -> impl IntoView {
-    let screens =
-        Screen::ALL.map(|it| (format!("g {}", letter(it)), format!("Go to {}", it.word())));
+    let go = |&it: &Screen| (format!("g {}", letter(it)), format!("Go to {}", it.word()));
+    let screens = untrack(super::screens).iter().map(go).collect();
     let others = [
         (palette_keys(), "Find a key or a command"),
         ("/", "Search this screen"),
@@ -32,7 +32,7 @@ pub(super) fn Shortcuts(layers: Overlays) -> impl IntoView {
     view! {
         <Dialog label="Keyboard shortcuts" on_close=close>
             <h2>"Keyboard shortcuts"</h2>
-            <div class="shortcuts">{column(others.into())} {column(screens.into())}</div>
+            <div class="shortcuts">{column(others.into())} {column(screens)}</div>
             <p class="hint">
                 "Only the shortcut for saving changes data. Single keys do nothing while you type."
             </p>

@@ -57,7 +57,7 @@ pub(super) fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
             <Span class="ev-verb" text=row.verb() />
             {link}
             <span class="ev-words" title=words>{words}</span>
-            <span class="ev-by"><Name text=row.by() /></span>
+            <span class="ev-by"><Name of_client=true text=row.by() /></span>
             <button type="button" class="icon-button" aria-label="Show what changed" aria-expanded=move || aria(is_open())>
                 <Icon name="chevron-right" />
             </button>

@@ -103,7 +103,7 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
             <td class="ls-first">
                 <div>{move || first.read().as_deref().map(key_link)} <Span text=others /></div>
             </td>
-            <td class="ls-owner"><Name text=move || lease.get().owner.unwrap_or_default() /></td>
+            <td class="ls-owner"><Name of_client=true text=move || lease.get().owner.unwrap_or_default() /></td>
             <td class="ls-ttl"><Span text=move || exact_duration(lease.read().granted_ttl_ms) /></td>
             <td class="ls-expiry"><Span text=move || expiry(page.left_ms(&lease.read(), page.list.read_ms())) /></td>
             <td class="lk-opens"><Icon name="chevron-right" /></td>

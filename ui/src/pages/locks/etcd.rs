@@ -15,7 +15,7 @@ use crate::{
         },
         text::grouped,
     },
-    parts::{Button, Line, LoadStatus, Name, Rows, Span, link_to, unless_hidden},
+    parts::{Button, ClientText, Line, LoadStatus, Name, Rows, Span, link_to, unless_hidden},
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
@@ -139,7 +139,7 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
                 <Span class="strong cut" text=move || unless_hidden(own.get().proposal) />
                 {key}
             </div>
-            <Span class="hint cut" text=joined />
+            <ClientText class="hint cut" text=joined />
             {lease}
             <Line class="danger" text=move || own.read().warning />
         </li>

@@ -108,7 +108,7 @@ fn Holders(
         let name = format!("Force release {owner}");
         view! {
             <li class="lk-sharer" data-testid="lock-holder" title=format!("Session {session} through {node}")>
-                <Name text=owner />
+                <Name of_client=true text=owner />
                 <Button class="quiet-button danger" testid="holder-force" label="Force release…" name writes=true off=denied on_click=move || page.force.set(Some((own.get_value(), holder.get()))) />
                 <Span class="hint" text=facts />
             </li>
@@ -150,7 +150,7 @@ fn Waiters(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> impl IntoView {
         view! {
             <li class="lk-waiter" data-testid="lock-waiter" data-session=session data-position=position title=format!("Through {node}")>
                 <Span class="hint" text=position />
-                <Name text=owner />
+                <Name of_client=true text=owner />
                 <Span class="hint push" text=joined />
             </li>
         }

@@ -99,7 +99,7 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
             <th scope="row" class="mono lk-name">
                 <a class="plain" data-row="" data-noscroll href=move || route.link("lock", Some(&name()))><Name text=move || visible(&name()) /></a>
             </th>
-            <td class="lk-holder"><Name text=owner /></td>
+            <td class="lk-holder"><Name of_client=true text=owner /></td>
             <td class="lk-waits"><Span class="badge" testid="lock-waiting" text=move || waiting(lock.read().next.len()) /></td>
             <td class="lk-time"><Span text=move || acquired().map(ago).unwrap_or_default() /></td>
             <td class="lk-time"><Span testid="lock-expiry" text=move || left().map(expiry).unwrap_or_default() /></td>

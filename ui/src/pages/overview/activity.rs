@@ -141,7 +141,7 @@ fn ranked(rank: usize, activity: Memo<WriteActivity>, of_writers: RwSignal<bool>
     view! {
         <li data-testid=move || if of_writers.get() { "busy-writer" } else { "busy-folder" } hidden=move || entry(rank).1 == 0>
             <a href=link>
-                <Name text=name />
+                {move || view! { <Name of_client=of_writers.get() text=name /> }}
                 <ShareBar percent=move || (entry(rank).1 * 100).checked_div(entry(0).1) />
                 <Span class="ov-count" text=move || format!(" {}", grouped(entry(rank).1)) />
             </a>

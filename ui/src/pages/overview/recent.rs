@@ -63,7 +63,7 @@ fn row(change: Memo<RecentChange>) -> AnyView {
                     <Name testid="recent-name" text=first.row.name() />
                     <Span class="cut" text=move || change.read().note() />
                 </span>
-                <span class="ov-by" hidden=first.by().is_empty()><Name text=first.by() /></span>
+                <span class="ov-by" hidden=first.by().is_empty()><Name of_client=true text=first.by() /></span>
                 <Age moment_ms=first.row.time_ms />
             </a>
         </li>

@@ -14,7 +14,7 @@ use crate::{
         names,
         rows::{FolderKey, FolderPage, Subfolder},
     },
-    parts::{Age, Button, Icon, Line, Name, Rows, Span, href, unless_hidden},
+    parts::{Age, Button, ClientText, Icon, Line, Name, Rows, Span, href, unless_hidden},
 };
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
@@ -131,7 +131,7 @@ fn key_row(folder: OpenFolder, page: LiveResource<FolderPage>, key: Memo<FolderK
     let version = Memo::new(move |_| (key.read().revision, key.get().written));
     let change = move || match version.get() {
         (_, Some((moment_ms, author))) => {
-            view! { <Age moment_ms /> <Span text=format!(" by {author}") /> }.into_any()
+            view! { <Age moment_ms /> <ClientText text=format!(" by {author}") /> }.into_any()
         }
         (revision, None) => last_change(key.get_untracked().id, revision),
     };

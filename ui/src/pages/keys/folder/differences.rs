@@ -11,7 +11,7 @@ use crate::{
         events::row::{EXPIRY, author},
         folder::{compare::ComparedValues, names},
     },
-    parts::{Age, Check, Icon, Rows, Span, ValueDiff, aria},
+    parts::{Age, Check, ClientText, Icon, Rows, Span, ValueDiff, aria},
 };
 
 /// In a list of at most this length, the rows begin open.
@@ -94,7 +94,7 @@ pub(super) fn last_change(id: String, revision: u64) -> AnyView {
         None if change.has_data() || change.failure().is_some() => "author unknown".to_owned(),
         None => String::new(),
     };
-    view! { <span class="quiet" data-testid="last-change">{move || time().map(|moment_ms| view! { <Age moment_ms /> })} {text}</span> }.into_any()
+    view! { <span class="quiet" data-testid="last-change">{move || time().map(|moment_ms| view! { <Age moment_ms /> })} <ClientText text /></span> }.into_any()
 }
 
 pub(super) fn checkbox(chosen: ChosenKeys, id: String, label: String) -> AnyView {

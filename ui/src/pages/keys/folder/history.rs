@@ -14,9 +14,9 @@ use crate::{
             compare::ChangesSince,
             timeline::{FolderTimeline, TimelineRevision},
         },
-        text::{count, grouped},
+        text::{count, grouped, with_readable_names},
     },
-    parts::{Age, Button, Field, Line, Rows, Span, aria},
+    parts::{Age, Button, ClientText, Field, Line, Rows, Span, aria},
 };
 
 const HOUR_MS: f64 = 3_600_000.0;
@@ -158,14 +158,14 @@ fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
             format!(
                 "{}, by {}. Unfold",
                 item.read().summary(""),
-                item.read().author
+                with_readable_names(&item.read().author)
             )
         };
         return view! { <li><Button class="folder-point quiet" testid="folder-folded" label on_click=move || folder.show("unfold", Some("true"), "#folder-history") /></li> }.into_any();
     }
     let label = view! {
         <Age moment_ms=time_ms />
-        <Span class="strong" text=author />
+        <ClientText class="strong" text=author />
         <Span class="quiet" text=format!("revision {}", grouped(revision)) />
         <Span class="folder-what cut" text=move || item.read().summary(&folder.prefix()) />
     };

@@ -15,6 +15,7 @@ use crate::{
     model::{
         key_id,
         news::LiveEvent,
+        text::with_readable_names,
         value::{
             draft::Draft,
             editing::{EditState, RemoteEdit},
@@ -218,7 +219,9 @@ impl KeyEditor {
                     let change = RemoteEdit {
                         event: *event,
                         revision: change.revision,
-                        origin: change.client.as_ref().unwrap_or(&change.origin).clone(),
+                        origin: with_readable_names(
+                            change.client.as_ref().unwrap_or(&change.origin),
+                        ),
                         wall_time_ms: change.wall_time_ms,
                     };
                     self.update(|state| state.on_change(change));

@@ -13,6 +13,7 @@ use crate::{
     model::{
         address::Screen,
         key_id,
+        text::with_readable_names,
         value::{editing::EditState, indentation},
     },
     parts::{Button, Line, Span, ViewState, link_to},
@@ -29,7 +30,9 @@ pub(super) fn Foot(
 ) -> impl IntoView {
     let (work, now) = (shown.work, Live::from_context().now);
     let changed = move || match last.get() {
-        Some(Some((moment_ms, by))) => format!("Changed {} by {by}", when(moment_ms, now.get())),
+        Some(Some((moment_ms, by))) => {
+            with_readable_names(&format!("Changed {} by {by}", when(moment_ms, now.get())))
+        }
         Some(None) => "Changed before the history starts: author and time unknown".to_owned(),
         None => String::new(),
     };

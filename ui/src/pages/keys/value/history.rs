@@ -16,7 +16,7 @@ use crate::{
             append, is_replaced, join, next_page, replaced_revision, replaced_version, verb,
         },
     },
-    parts::{Age, Button, Line, MessageLine, Rows, ValueDiff},
+    parts::{Age, Button, ClientText, Line, MessageLine, Rows, ValueDiff},
 };
 
 /// Approximate limit on the value bytes in one page of history.
@@ -165,7 +165,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
             <td>{change}</td>
             <td class="mono">{size}</td>
             <td>{when}</td>
-            <td>{by}</td>
+            <td><ClientText text=by /></td>
             <td>{restore}</td>
         </tr>
     }

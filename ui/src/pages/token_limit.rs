@@ -57,6 +57,9 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
         Screen::Leases if !token.claims.allows(Permission::Admin) => {
             "Seeing the keys of another token's lease, or revoking it, needs admin."
         }
+        Screen::Access if !token.claims.allows(Permission::Admin) => {
+            "Seeing the other tokens and the rules of log-in needs admin."
+        }
         _ if token.may_list(names, "") => return None,
         Screen::Keys | Screen::Locks => {
             return Some((format!("{} Show: ", token.summary()), prefixes));
@@ -71,7 +74,7 @@ fn limit(screen: Screen, token: &BrowserToken) -> Option<(String, Vec<String>)> 
             }
         }
         Screen::Lab => "Other keys cannot be read.",
-        Screen::Nodes | Screen::Leases | Screen::Metrics => return None,
+        Screen::Nodes | Screen::Leases | Screen::Metrics | Screen::Access => return None,
     };
     Some((format!("{} {text}", token.summary()), Vec::new()))
 }
