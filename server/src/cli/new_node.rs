@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::Args;
 
 use super::parse::COMMANDS;
+use super::restored_tokens::TokenChoice;
 use crate::config::cli::{listen, node_name};
 use crate::config::image::is_in_image;
 use crate::config::{ConfigError, HostPort};
@@ -30,6 +31,10 @@ pub(super) struct NewNode {
     /// and fencing tokens of the lost cluster may then be used a second time.
     #[arg(long)]
     pub(super) keep_revisions: bool,
+
+    /// What becomes of recorded tokens. Required if the data has any, and accepted if it has none.
+    #[arg(long, value_name = "CHOICE")]
+    pub(super) tokens: Option<TokenChoice>,
 }
 
 impl NewNode {

@@ -48,7 +48,7 @@ pub(super) fn move_tool_first(arguments: &mut [OsString]) {
     let index = command_index(arguments);
     let words = match arguments.get(index..) {
         Some([name, ..]) if name == "backup" || name == "doctor" => 1,
-        Some([name, verb, ..]) if name == "token" && verb == "revoke" => 2,
+        Some([name, verb, ..]) if name == "token" && verb != "show" => 2,
         _ => return,
     };
     arguments[1..index + words].rotate_right(words);

@@ -10,6 +10,7 @@ use super::damaged_directory::{self, DamageFlags};
 use super::left_source;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, SecretState, how_to_start, new_member};
+use super::restored_tokens;
 use super::revisions;
 use super::tool::{Report, Status, ToolError, summary};
 use super::work_folder::WorkFolder;
@@ -38,9 +39,9 @@ Examples:
   conclave recover --data-dir ./node2 --out ./node2-new
   conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 ./node2-new
 
-Exit codes: 0 recovered, 64 invalid command line, 65 the directory is damaged or holds nothing,
-66 no such directory, 73 the new directory is not empty or cannot be created, 74 disk error,
-75 the directory is in use by a node, 78 the clock is wrong."
+Exit codes: 0 recovered, 64 invalid command line or --tokens is missing, 65 the directory is damaged
+or holds nothing, 66 no such directory, 73 the new directory is not empty or cannot be created,
+74 disk error, 75 the directory is in use by a node, 78 the clock is wrong."
 )]
 pub(super) struct Recover {
     /// Data directory of the dead member, or a left-N folder of any node. It is only read.
@@ -82,6 +83,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
     let is_secured = left_source::is_secured(dead.path());
     node.state.is_secured = is_secured;
     options.damage.check(&node, say)?;
+    let token_lines = restored_tokens::apply(options.node.tokens, &mut node.state)?;
     let figures = node.state.figures();
     let found = describe(identity.as_ref(), &node);
     let first = revisions::first(&options.node, &node.state)?;
@@ -108,7 +110,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
     let secured = kept.unwrap_or_default();
     new.publish(say)?;
     Ok(Report::new(format!(
-        "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}",
+        "{found}{multi}{secured}\n{token_lines}{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}",
         revisions::describe(first),
         made.cluster,
         made.name,
@@ -128,7 +130,8 @@ async fn dry_run(
     let (node, identity) = read(dead, &work, say).await?;
     let found = describe(identity.as_ref(), &node);
     let multi = copy_multi(dead.path(), work.path(), say)?;
-    let text = format!("{found}{multi}\nnothing was created: --dry-run");
+    let token_lines = restored_tokens::describe(&node.state);
+    let text = format!("{found}{multi}\n{token_lines}nothing was created: --dry-run");
     if let Err(damaged) = options.damage.check(&node, say) {
         // The report ranks this directory among the others.
         super::print(&text);
@@ -171,7 +174,7 @@ fn copy_secret(from: &Path, to: &Path) -> Result<Option<String>, ToolError> {
         .store_in(to)
         .map_err(|error| ToolError::writing(to, &error))?;
     Ok(Some(format!(
-        "\n  secret {} is kept: tokens stay valid, and joining nodes need -secret",
+        "\n  secret {} is kept: offline tokens stay valid, and joining nodes need -secret",
         secret.id()
     )))
 }

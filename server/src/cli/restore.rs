@@ -11,6 +11,7 @@ use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, SecretState, how_to_start, new_member};
 use super::output::Tee;
 use super::restore_input::{RestoreInput, RestoreReader, is_scheduled};
+use super::restored_tokens;
 use super::revisions;
 use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
 use crate::backup::{BOTH_PARTS, PADDED, PaddedReader};
@@ -37,13 +38,14 @@ use crate::storage::{FullState, StateSummary};
 Examples:
   conclave restore --in conclave-2026-01-31.snap --dry-run
   conclave restore --in conclave-2026-01-31.snap --out ./node0 --id node0
-  conclave restore --in s3://acme/prod/ --out ./node0 --id node0
+  conclave restore --in s3://acme/prod/ --out ./node0 --id node0 --tokens keep
   conclave -id node0 ./node0
   conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
 
-Exit codes: 0 restored or verified, 64 invalid command line, 65 the file is damaged or not a backup,
-66 no such file, bucket or object, 69 the bucket is unavailable, 73 the directory is not empty or
-cannot be created, 74 disk error, 77 no valid credentials for the bucket, 78 the clock is wrong."
+Exit codes: 0 restored or verified, 64 invalid command line or --tokens is missing, 65 the file is
+damaged or not a backup, 66 no such file, bucket or object, 69 the bucket is unavailable,
+73 the directory is not empty or cannot be created, 74 disk error, 77 no valid credentials for the
+bucket, 78 the clock is wrong."
 )]
 pub(super) struct Restore {
     /// The backup, a pipe, or `-` for standard input. Also the `s3://` URL of an object, or of a
@@ -75,7 +77,8 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     let parts = read_parts(&mut input.reader, (path, second_file), |input, path| {
         copy_multi(input, path, &multi_copy)
     });
-    let (whole, multi) = parts.map_err(|error| input.reader.blame(error))?;
+    let (mut whole, multi) = parts.map_err(|error| input.reader.blame(error))?;
+    let token_lines = restored_tokens::apply(options.node.tokens, &mut whole)?;
     let (figures, member) = (whole.figures(), new_member(&options.node, None));
     let first = revisions::first(&options.node, &whole)?;
     let (secret, last_steps) = match whole.is_secured {
@@ -99,7 +102,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     new.publish(say)?;
     say_contents(&figures, multi, say);
     Ok(Report::new(format!(
-        "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
+        "restored `{}`: {}\n{multi_line}{token_lines}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
          {last_steps}repeat the revocations made since the backup",
         path.display(),
         summary(&figures),
@@ -220,8 +223,9 @@ fn dry_run(
         true => "the cluster was secured: a restored node needs -secret FILE\n",
         false => "",
     };
+    let token_lines = restored_tokens::describe(&whole);
     Ok(Report::new(format!(
-        "verified `{}`: {}\n{multi_line}{secret_line}dry run: nothing was created",
+        "verified `{}`: {}\n{multi_line}{secret_line}{token_lines}dry run: nothing was created",
         path.display(),
         summary(&figures)
     )))

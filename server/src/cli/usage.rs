@@ -33,7 +33,7 @@ Client commands:
   locks, unlock, leases     list the locks; break one; list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
   status, members, ready    show the cluster's health; change its members; probe a node
-  login, logout             get a token from your identity provider; delete it
+  login, logout, whoami     get a token from your identity provider; delete it; show your access
 They call the nodes in --addr, -c FILE or CONCLAVE_ADDR, by default localhost:11000.
 
 Node:
@@ -53,7 +53,7 @@ Maintenance commands:
   recover                   create a cluster from the data directory of a dead member
   reset                     let a stopped node join as a new member; delete its old files
   quota, erase-history      limit the space of a prefix; erase the earlier versions of all keys
-  secret, token             create the cluster's secret; create, show or revoke an access token
+  secret, token             create the cluster's secret; create, list, change or revoke tokens
   format, completion SHELL  print the cluster's data format; print a completion script
 
 conclave COMMAND --help describes a command, conclave --help all flags of a node.

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 use conclave_client::Conclave;
-use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_shared::api::access::TOKEN_KEYS;
 use conclave_shared::limits;
 use serde_json::json;
 
@@ -103,11 +103,11 @@ async fn delete_in_parts(
 ) -> conclave_client::Result<u64> {
     let (mut listing, mut revision) = (cluster.list(prefix).without_values(), 0);
     while let Some(mut page) = listing.next_page().await? {
-        // Deleting a wider prefix must not make revoked tokens valid again.
-        page.records.retain(|it| {
-            prefix.starts_with(REVOCATION_KEYS)
-                || !it.key_bytes().starts_with(REVOCATION_KEYS.as_bytes())
-        });
+        // Deleting a wider prefix must neither end tokens nor make revoked ones valid again.
+        for kept in TOKEN_KEYS.into_iter().filter(|it| !prefix.starts_with(it)) {
+            page.records
+                .retain(|it| !it.key_bytes().starts_with(kept.as_bytes()));
+        }
         for part in page.records.chunks(limits::OPS_PER_REQUEST) {
             let deletes: Vec<_> = part
                 .iter()

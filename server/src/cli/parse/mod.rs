@@ -49,7 +49,7 @@ pub(super) enum Tool {
     Recover(Recover),
     Reset(Reset),
     Secret(SecretCommand),
-    Token(TokenCommand),
+    Token(Box<TokenCommand>),
 }
 
 /// What the command line asks for.
@@ -282,7 +282,7 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
         "restore" => Tool::Restore(parsed(arguments)?),
         "reset" => Tool::Reset(parsed_with(Reset::command_here(), arguments)?),
         "secret" => Tool::Secret(parsed(arguments)?),
-        "token" => Tool::Token(parsed(arguments)?),
+        "token" => Tool::Token(Box::new(token_command(arguments)?)),
         _ => Tool::Recover(parsed(arguments)?),
     };
     match &tool {
@@ -293,6 +293,18 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
         Tool::Doctor { .. } | Tool::Backup(_) | Tool::Secret(_) | Tool::Token(_) => {}
     }
     Ok(tool)
+}
+
+fn token_command(arguments: &[OsString]) -> Result<TokenCommand, EarlyExit> {
+    let mut matches = matches_of(TokenCommand::command(), arguments)?;
+    if let Some((_, given)) = matches.subcommand()
+        && let Ok(Some(path)) = given.try_get_one::<PathBuf>("config")
+    {
+        let of_file = parse_client::flags_of_file(path, given, "addr")?;
+        let line = [&arguments[..2], &of_file, &arguments[2..]].concat();
+        matches = matches_of(TokenCommand::command(), &line)?;
+    }
+    Ok(TokenCommand::of_matches(&matches)?)
 }
 
 fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, EarlyExit> {

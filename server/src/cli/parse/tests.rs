@@ -223,14 +223,14 @@ fn a_directory_may_follow_the_flags_of_a_node() {
 
 #[test]
 fn a_lone_word_is_no_new_data_directory() {
-    for word in ["whoami", "node0", "stauts", "Cargo.toml", "größe", "-"] {
+    for word in ["serve", "node0", "stauts", "Cargo.toml", "größe", "-"] {
         let error = run(&[word]).unwrap_err().to_string();
         assert!(error.contains("is not a command"), "{error}");
         assert!(error.contains(&format!("./{word}")), "{error}");
     }
     let error = run(&["conclave_eyJhbGc"]).unwrap_err().to_string();
     assert!(!error.contains("eyJ"), "a token is not repeated: {error}");
-    for line in ["./whoami", "whoami/", "-id n whoami", "src", "."] {
+    for line in ["./serve", "serve/", "-id n serve", "src", "."] {
         let words: Vec<_> = line.split(' ').collect();
         assert_eq!(
             run(&words).unwrap().data_dir,
@@ -520,6 +520,7 @@ fn the_address_may_stand_before_every_tool_that_takes_it() {
     for command in [
         &["backup", "--out", "file"][..],
         &["token", "revoke", "jobs", "-secret", "file"],
+        &["token", "list"],
         &["doctor"],
     ] {
         for flag in [&["--addr", "far:7"][..], &["-a", "far:7"], &["-addr=far:7"]] {

@@ -16,6 +16,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
+use conclave_shared::api::access::RECORD_KEYS;
 use conclave_shared::limits;
 use conclave_shared::plan::source::is_content_type;
 use xxhash_rust::xxh3::xxh3_64;
@@ -34,7 +35,8 @@ pub(super) use self::formats::{USE_APPLY, read, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 10,000, and
-replace existing keys. Keys with a lease are skipped. Prints the number of keys.
+replace existing keys. Keys with a lease and the records of tokens are skipped. Prints the number
+of keys.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
@@ -92,6 +94,8 @@ struct ImportPlan<'a> {
     seen: HashSet<u64>,
     /// The first key with a lease, and the number of such keys.
     leased: Option<(String, u64)>,
+    /// The number of keys that would be records of tokens.
+    token_records: u64,
 }
 
 impl ImportPlan<'_> {
@@ -125,6 +129,11 @@ impl ImportPlan<'_> {
             return Ok(());
         }
         let key = self.name(&entry.key)?;
+        // An export of all keys has them, and a cluster would refuse the whole transaction.
+        if key.starts_with(RECORD_KEYS.as_bytes()) {
+            self.token_records += 1;
+            return Ok(());
+        }
         if entry.value.len() > limits::VALUE_BYTES {
             return Err(format!(
                 "the value of `{}` has {} bytes; the limit is 1 MiB, and only the etcd API stores larger values",
@@ -172,6 +181,7 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
         failure: None,
         seen: HashSet::new(),
         leased: None,
+        token_records: 0,
     };
     let totals = read(input, flags.from, &mut |entry| plan.add(entry));
     let invalid =
@@ -193,7 +203,13 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
             "skipped {count} of the keys, such as `{first}`, because they have a lease; for a permanent copy, use `conclave get` and `conclave put`"
         ));
     }
-    let keys = plan.seen.len() as u64;
+    if plan.token_records > 0 {
+        say(&format!(
+            "skipped {} of the keys, because only `conclave token` changes the records below `{RECORD_KEYS}`",
+            plan.token_records
+        ));
+    }
+    let keys = plan.seen.len() as u64 - plan.token_records;
     let file = plan.file.into_inner();
     Ok((file.map_err(|error| no_space(error.error()))?, keys))
 }

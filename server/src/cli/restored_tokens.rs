@@ -1,0 +1,61 @@
+//! What `restore` and `recover` do with recorded tokens.
+//!
+//! Saved data can have tokens that were narrowed or replaced later. Keeping them could give access
+//! back, and suspending them stops every client, so neither is a default.
+
+use clap::ValueEnum;
+
+use super::tool::{Status, ToolError};
+use crate::storage::FullState;
+use crate::util::text::escape_controls;
+
+const CHOICES: &str = "--tokens keep leaves them valid, even those that were narrowed or replaced \
+    since. With --tokens suspend, a name works again after conclave token create NAME --replace";
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(super) enum TokenChoice {
+    /// They are valid as saved, even those that were narrowed or replaced since.
+    Keep,
+    /// A name works again only after conclave token create NAME --replace.
+    Suspend,
+}
+
+/// Applies the choice to the state. Returns the report's lines, each with its line end.
+pub(super) fn apply(
+    choice: Option<TokenChoice>,
+    state: &mut FullState,
+) -> Result<String, ToolError> {
+    let Some(names) = listed_names(state) else {
+        return Ok(String::new());
+    };
+    match choice {
+        Some(TokenChoice::Keep) => Ok(format!(
+            "kept the recorded tokens: {names}\n  \
+             repeat the changes that were made to them later, such as token set and --replace\n"
+        )),
+        Some(TokenChoice::Suspend) => {
+            state.suspend_tokens();
+            Ok(format!(
+                "suspended the recorded tokens: {names}\n  \
+                 renew each with conclave token create NAME --replace -secret FILE --addr HOST:PORT\n"
+            ))
+        }
+        None => Err(ToolError::new(
+            Status::Usage,
+            format!(
+                "nothing was created, because these recorded tokens need a choice: {names}. {CHOICES}"
+            ),
+        )),
+    }
+}
+
+/// Returns the lines of a dry run's report, each with its line end.
+pub(super) fn describe(state: &FullState) -> String {
+    let lines = |names| format!("recorded tokens: {names}\n  {CHOICES}\n");
+    listed_names(state).map(lines).unwrap_or_default()
+}
+
+fn listed_names(state: &FullState) -> Option<String> {
+    let names = state.recorded_names();
+    (!names.is_empty()).then(|| escape_controls(&names.join(", ")))
+}
