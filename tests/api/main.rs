@@ -40,6 +40,7 @@ mod private_files;
 mod quotas;
 mod read_only;
 mod read_parameters;
+mod recorded_tokens;
 mod request_log;
 mod requests;
 mod reset_command;

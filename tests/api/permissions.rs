@@ -37,6 +37,7 @@ any GET /api/cluster
 any GET /api/cluster/changes
 any GET /api/cluster/here
 any GET /api/multi
+any GET /api/whoami
 any GET /api/requests/{id}
 any GET /api/no-such-route
 wWo DELETE /api/requests/{id}
@@ -142,6 +143,11 @@ A DELETE /api/cluster/members/{name}
 A POST /api/cluster/members/{name}/promote?dry_run=true
 A POST /api/cluster/transfer
 A POST /api/history/erase
+A GET /api/tokens
+A POST /api/tokens {"name":"made","allow":["status"]}
+A PUT /api/tokens/{name} {"allow":["status"]}
+A DELETE /api/tokens/{name}
+A POST /api/tokens/{name}/revoke
 A POST /join
 A POST /cluster/join
 A POST /cluster/leave

@@ -7,4 +7,5 @@ pub mod locks;
 pub mod login;
 pub mod metrics;
 pub mod requests;
+pub mod tokens;
 pub mod watch;

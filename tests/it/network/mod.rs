@@ -2,6 +2,7 @@
 
 mod bulk_writes;
 mod busy_follower;
+mod cut_off_tokens;
 pub(crate) mod distance;
 mod etcd_connections;
 mod fleets;
