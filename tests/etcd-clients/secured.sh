@@ -91,6 +91,17 @@ revocation_ends_watch() {
 revocation_ends_watch app /app/watched --user "app:${tokens[app]}"
 refused "a revoked token" "authentication failed" as app get /app/a
 
+echo "# recorded tokens"
+manage() { conclave token "$@" --addr 127.0.0.1:11000 -secret secret; }
+tokens[web]=$(manage create web write:/web/ write:/old/)
+same "put with a recorded token" OK "$(as web put /old/a 1)"
+manage set web write:/web/ >/dev/null
+denied "a narrowed token" as web put /old/a 2
+as ops del "" --prefix >/dev/null
+same "the token outlives a delete of all keys" OK "$(as web put /web/a 1)"
+manage create web --replace >/dev/null
+refused "a replaced token" "authentication failed" as web get /web/a
+
 echo "# the Raft port"
 # greet PEM: sends the greeting of a node of another cluster, and prints the length of the answer.
 greet() {

@@ -49,10 +49,11 @@ impl Watches {
         assert!(changed.elapsed() < PROMISED, "{:?}", changed.elapsed());
     }
 
-    async fn assert_event(mut self) {
+    /// An etcd stream can have many watches, so its client is told to open it again.
+    async fn assert_continue(mut self) {
         changes(&mut self.native, 1).await;
-        let next = self.etcd.next().await;
-        assert!(next["events"].is_array(), "{next}");
+        let last = self.etcd.next().await;
+        assert_eq!(last["error"]["grpc_code"], 14, "{last}");
     }
 }
 
@@ -88,7 +89,13 @@ async fn a_narrowed_token_loses_only_its_old_rights_on_every_member() {
         assert_eq!(shell.write(node, &token, "kept/a").await, Allowed);
     }
     for watches in kept {
-        watches.assert_event().await;
+        watches.assert_continue().await;
+    }
+    let again = ["kept/a", "lost/busy"]
+        .map(|key| json!({"create_request": {"key": encode(key.as_bytes())}}));
+    let mut reopened = shell.etcd(2, &token).stream("watch", &again).await;
+    for is_refused in [false, true] {
+        assert_eq!(reopened.next().await["canceled"] == true, is_refused);
     }
 }
 

@@ -114,6 +114,9 @@ exits 65 'another certificate' conclave backup --from-etcd "$etcd" --cacert old.
 # The command cannot compare a version 1 certificate with its key, so the node must notice the wrong one.
 if conclave backup --from-etcd "$etcd" --cacert old.pem --cert plain.pem --key old.key --out none 2>out; then fail 'a wrong key was accepted'; fi
 
+exits 1 -etcd-client-allow conclave token create web status --replace --addr "$IP:11000" -secret secret
+exits 0 $'web\tcertificate\tactive' conclave token list --can write:/web/ --addr "$IP:11000" -secret secret
+
 revoke() { conclave token revoke "$@" -at "$IP:11000" -secret secret; }
 exits 64 -common-name revoke root
 exits 0 revoked revoke root -common-name; puts 401 root /web/a

@@ -47,5 +47,11 @@ exits 0 '"count":"2"' call kv/range "{$all, \"revision\": $saved}"
 exits 0 'has been compacted' call kv/range "{$all, \"revision\": $lost}"
 exits 0 compact_revision call watch "{\"create_request\": {$all, \"start_revision\": $((lost + 1))}}"
 
+# A record ends the secret's certificates of its name.
+conclave token create moved write:/app/ -secret secret -certificate moved.pem >/dev/null
+answers 200 revision --http1.1 --cert moved.pem "$url/kv/put" -d "$(put /app/1)"
+conclave token create moved write:/app/ --replace -secret secret --addr localhost:11000 >/dev/null
+answers 401 'invalid auth token' --http1.1 --cert moved.pem "$url/kv/put" -d "$(put /app/1)"
+
 conclave token revoke app -secret secret >/dev/null
 answers 401 'invalid auth token' --http1.1 --cert app.pem "$url/kv/put" -d "$(put /app/1)"

@@ -21,6 +21,7 @@ cp old.pem client.pem
 form -secret old
 api=https://$IP:11000/api
 answers 201 '' -H "Authorization: Bearer $(<token)" "$api/leases" -d '{"id": "1", "ttl_ms": 600000}'
+conclave token create jobs write:jobs/ -secret old --addr "$IP:11000" >recorded.old
 secrets() {
   curl --silent -H "Authorization: Bearer $(<token)" "$api/cluster" |
     jq -r '.members | sort_by(.node) | map(.status.secret_ids | join(" ")) | join(", ")'
@@ -43,6 +44,7 @@ for n in 1 2; do step $n -secret old-new; done
 conclave secret certificate n0/secret >next
 mv next ca.pem
 move_clients new
+conclave token reissue jobs -secret new -cacert ca.pem --addr "$IP:11000" >recorded.new
 for n in 0 1 2; do step $n -secret new-old; done
 answers 200 '' -H "Authorization: Bearer $(<old.token)" "$api/status"
 answers 200 '' --http1.1 --cert old.pem "https://$IP:13000/v3/kv/put" -d "$(put app/x)"
@@ -55,6 +57,8 @@ answers 200 '' -H "Authorization: Bearer $(<token)" -X POST "$api/leases/1/renew
 for n in 0 1 2; do
   write=(--http1.1 "https://$IP:1300$n/v3/kv/put" -d "$(put app/x)")
   answers 401 'another secret' -H "Authorization: Bearer $(<old.token)" "https://$IP:1100$n/api/status"
+  answers 401 'another secret' -H "Authorization: Bearer $(<recorded.old)" "https://$IP:1100$n/api/whoami"
+  answers 200 write:jobs/ -H "Authorization: Bearer $(<recorded.new)" "https://$IP:1100$n/api/whoami"
   answers 401 'invalid auth token' -H "Authorization: $(<old.token)" "${write[@]}"
   if curl --silent --cert old.pem "${write[@]}"; then fail "a certificate of the old secret is accepted"; fi
   exits 1 'secret' conclave -id x -haddr "$IP:11009" -raddr "$IP:12009" -join "$IP:1200$n" -secret old-new "x$n"

@@ -19,7 +19,7 @@ use super::secret::CredentialFlags;
 use super::tool::{Report, Status, ToolError, how_to_log_in};
 use crate::config::values::duration;
 use crate::platform::files;
-use crate::security::{client_name, token_name};
+use crate::security::{chosen_name, client_name, token_name};
 
 /// Time limit for one request, long enough to wait out an election.
 const REQUEST: Duration = Duration::from_secs(15);
@@ -116,7 +116,7 @@ pub(super) enum TokenCommand {
 #[derive(Debug, Args)]
 pub(super) struct CreateFlags {
     /// The name that history and logs show: 1 to 32 characters from a-z 0-9 . - _
-    #[arg(value_parser = token_name)]
+    #[arg(value_parser = chosen_name)]
     name: String,
     /// What the token allows; at most 32 entries. With --replace, the default is as before.
     #[arg(value_name = "PERMISSION", required_unless_present = "replace")]
