@@ -22,6 +22,9 @@ use tokio_rustls::TlsAcceptor;
 
 type FormFields = BTreeMap<String, String>;
 
+/// The credential with which a job of GitHub Actions asks for its JWT.
+const JOB_CREDENTIAL: &str = "of-the-job";
+
 /// A key for ES256.
 #[derive(Debug)]
 pub struct ImitatedKey {
@@ -99,6 +102,8 @@ pub struct ProviderScript {
     /// What a client must send in the `Authorization` header, before base64. If this has no colon,
     /// it must be the form's `client_secret`.
     pub client_credentials: Option<String>,
+    /// The claims of the job that [`ImitatedProvider::github_variables`] describes, without `aud`.
+    pub job: Value,
     /// The paths of all requests so far.
     pub requests: Vec<String>,
     issuer: String,
@@ -144,6 +149,7 @@ impl ImitatedProvider {
             other_keys: Vec::new(),
             discovery: json!({}),
             client_credentials: None,
+            job: json!({}),
             requests: Vec::new(),
             issuer: issuer.clone(),
             authorizations: Vec::new(),
@@ -203,6 +209,17 @@ impl ImitatedProvider {
     pub fn jwt(&self, claims: Value) -> String {
         let claims = self.claims(claims);
         self.script().key.sign(json!({}), &claims)
+    }
+
+    /// Returns the environment of a job of GitHub Actions, whose runner trusts this provider.
+    #[must_use]
+    pub fn github_variables(&self) -> [(&'static str, String); 3] {
+        let url = format!("{}/job?api-version=2.0", self.issuer);
+        [
+            ("ACTIONS_ID_TOKEN_REQUEST_URL", url),
+            ("ACTIONS_ID_TOKEN_REQUEST_TOKEN", JOB_CREDENTIAL.to_owned()),
+            ("SSL_CERT_FILE", crate::tools::text(&self.ca_file())),
+        ]
     }
 
     /// Returns the code that a person gets at the authorization endpoint with this query. The ID
@@ -297,6 +314,7 @@ impl ProviderScript {
 
     fn respond(&mut self, path: &str, headers: &FormFields, form: &FormFields) -> (u16, Value) {
         let header = |name: &str| headers.get(name).map_or("", String::as_str);
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
         match path {
             "/.well-known/openid-configuration" => {
                 let at = |path: &str| format!("{}{path}", self.issuer);
@@ -309,6 +327,14 @@ impl ProviderScript {
             // As Kubernetes does.
             "/keys" if header("accept") == "application/json" => (406, json!({})),
             "/keys" => (200, self.key_set()),
+            "/job" if header("authorization") != format!("Bearer {JOB_CREDENTIAL}") => {
+                (401, json!({}))
+            }
+            "/job" => {
+                let audience = form_fields(query.as_bytes()).remove("audience");
+                let claims = merged(self.job.clone(), json!({"aud": audience}));
+                (200, json!({"value": self.key.sign(json!({}), &claims)}))
+            }
             "/moved" => (302, json!({})),
             "/token" if !self.is_client(header("authorization"), form) => {
                 (401, json!({"error": "invalid_client"}))

@@ -118,6 +118,10 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // An export of a backup has the JSON of the API.
     ("cli/client/export", &["http"]),
     ("cli/client/key_name", &["state"]),
+    (
+        "cli/client/login/machine",
+        &["outbound", "runtime", "security"],
+    ),
     ("cli/client/demo/relay", &["network"]),
     ("fuzzing", &["etcd", "http", "network", "storage"]),
     (
@@ -187,7 +191,7 @@ pub(super) const EVERYTHING: &[&str] = &[
 
 /// Restricted external crates, with the modules or files that may use them.
 pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
-    ("axum", &["http"]),
+    ("axum", &["http", "cli/client/login/callback"]),
     ("tower", &["http"]),
     ("tower_http", &["http"]),
     ("h2", &["etcd"]),

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use conclave_tests::api::login::{
-    GITHUB_RULES, assert_login_refused, cluster_with_rules, github_job, issued_by, post_jwt,
+    GITHUB_RULES, GITLAB_RULES, assert_login_refused, cluster_with_rules, github_job, gitlab_job, issued_by, post_jwt,
 };
 use conclave_tests::identity_provider::{ImitatedKey, ImitatedProvider, merged};
 use futures::future::join_all;
@@ -12,17 +12,6 @@ use serde_json::json;
 
 use super::{log_line, write_as};
 
-const GITLAB_RULES: &str = r#"
-[provider.lab]
-kind = "gitlab"
-audience = "kv"
-ISSUER
-
-[rule.release]
-provider = "lab"
-when = { project_id = 7, ref = "main", ref_type = "branch" }
-allow = ["lock:release/"]
-"#;
 const PULL_REQUEST_RULE: &str = r#"
 [rule.review]
 provider = "ci"
@@ -155,23 +144,20 @@ async fn a_foreign_repository_a_tag_and_a_pull_request_do_not_deploy() {
     let rules = format!("{GITHUB_RULES}{PULL_REQUEST_RULE}{of_gitlab}");
     let cluster = cluster_with_rules(&github, &rules, 1).await;
     let job = |changes| github.jwt(github_job(changes));
-    let pipeline = |project: &str, kind: &str| {
-        let sub = "project_path:acme/shop:ref_type:branch:ref:main";
-        gitlab.jwt(json!({"aud": "kv", "sub": sub, "project_id": project, "ref": "main", "ref_type": kind}))
-    };
+    let pipeline = |changes| gitlab.jwt(gitlab_job(changes));
     for jwt in [
         job(json!({"repository_id": "47110"})),
         job(json!({"ref": "refs/tags/main"})),
         job(json!({"ref": "refs/heads/main2"})),
         job(json!({"event_name": "pull_request_target"})),
-        pipeline("8", "branch"),
-        pipeline("7", "tag"),
+        pipeline(json!({"project_id": "8"})),
+        pipeline(json!({"ref_type": "tag"})),
     ] {
         assert_login_refused(&post_jwt(&cluster[0], &jwt).await, 403, "no rule");
     }
     for (jwt, allow) in [
         (job(json!({"event_name": "pull_request"})), "read:public/"),
-        (pipeline("7", "branch"), "lock:release/"),
+        (pipeline(json!({})), "lock:release/"),
     ] {
         let grant = post_jwt(&cluster[0], &jwt).await.expect_status(200).json();
         assert_eq!(grant["allow"], json!([allow]));

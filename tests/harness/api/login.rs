@@ -26,6 +26,18 @@ provider = "ci"
 when = { repository_id = "4711", ref = "refs/heads/main" }
 allow = ["write:app/"]
 "#;
+/// Gives `lock:release/` to the main branch of one project.
+pub const GITLAB_RULES: &str = r#"
+[provider.lab]
+kind = "gitlab"
+audience = "kv"
+ISSUER
+
+[rule.release]
+provider = "lab"
+when = { project_id = 7, ref = "main", ref_type = "branch" }
+allow = ["lock:release/"]
+"#;
 /// Gives `write:app/` to the group `ops`, and `read:` to a domain.
 pub const PEOPLE_RULES: &str = r#"
 [provider.company]
@@ -74,6 +86,16 @@ pub fn github_job(changes: Value) -> Value {
     let usual = json!({
         "aud": "kv", "sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop",
         "repository_id": "4711", "ref": "refs/heads/main", "event_name": "push",
+    });
+    merged(usual, changes)
+}
+
+/// Returns the claims of a job that [`GITLAB_RULES`] admit, with `changes`.
+#[must_use]
+pub fn gitlab_job(changes: Value) -> Value {
+    let usual = json!({
+        "aud": "kv", "sub": "project_path:acme/shop:ref_type:branch:ref:main",
+        "project_id": "7", "ref": "main", "ref_type": "branch",
     });
     merged(usual, changes)
 }

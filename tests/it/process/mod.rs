@@ -3,6 +3,7 @@
 mod commands;
 mod failed_export;
 mod login;
+mod login_command;
 mod lost_log_lines;
 pub(crate) mod manual;
 mod memory_limit;
