@@ -93,8 +93,10 @@ fn allowed_name(text: &str) -> Result<AllowedName, &'static str> {
     let allow = permissions
         .split_whitespace()
         .map(|it| unescaped(it)?.parse());
+    let name = name_in_list(name)?;
+    crate::security::check_not_login_name(&name)?;
     Ok(AllowedName {
-        name: name_in_list(name)?,
+        name,
         allow: allow.collect::<Result<_, _>>()?,
     })
 }

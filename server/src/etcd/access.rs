@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use conclave_shared::ErrorCode;
@@ -66,15 +65,7 @@ impl EtcdClient {
         } else {
             self.token(headers)
         };
-        let caller = Caller {
-            address: self.address,
-            is_tls: self.is_tls,
-            token: token.as_ref().ok().cloned(),
-            is_open: false,
-            audited: Mutex::default(),
-            refused_key: Mutex::default(),
-            is_just_checked: AtomicBool::new(false),
-        };
+        let caller = Caller::new(self.address, self.is_tls, token.as_ref().ok().cloned());
         (caller, token.map(drop))
     }
 

@@ -19,7 +19,7 @@ use super::error::StatusCause;
 use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
 use super::{error, grpc};
-use crate::gateway::{Need, ReadNeed};
+use crate::gateway::ReadNeed;
 use crate::metrics::SlowClient;
 use crate::node::watch::CallNeeds;
 use crate::node::{Answer, NodeStamp, ServiceError, WriteRequest};
@@ -273,7 +273,7 @@ impl EtcdCall {
             let token_ended = async {
                 loop {
                     tokio::time::sleep(RECHECK).await;
-                    if let Err(error) = edge.authorize(Need::Status) {
+                    if let Err(error) = edge.check_running_call() {
                         return Status::from(error);
                     }
                 }
@@ -308,10 +308,7 @@ impl EtcdCall {
             };
             // A revocation is applied before any later change is read. So a check after the read
             // keeps all those changes from a revoked token.
-            let reply = edge
-                .authorize(Need::Status)
-                .map_err(Status::from)
-                .and(reply);
+            let reply = edge.check_running_call().map_err(Status::from).and(reply);
             if let Some(code) = reply.as_ref().err().and_then(refusal_code) {
                 edge.record_stream_refusal(code);
             }

@@ -157,9 +157,9 @@ pub(super) fn auth_status(
 
 /// The password is a token, which the response returns. The user name is ignored: the token has a
 /// name, and installers often fix the user to `root`.
-pub(super) fn authenticate(
+pub(super) async fn authenticate(
     call: &EtcdCall,
-    request: &AuthenticateRequest,
+    request: AuthenticateRequest,
 ) -> Result<EncodedReply, Status> {
     let open = || error::known(Code::FailedPrecondition, "authentication is not enabled");
     let client = call
@@ -169,11 +169,11 @@ pub(super) fn authenticate(
         .filter(|it| !it.ignores_password(&request.password))
         .ok_or_else(open)?;
     client.check_private()?;
-    let is_valid = client
-        .verify(&request.password)
-        .is_ok_and(|token| call.edge.check_still_valid(&token).is_ok());
-    if !is_valid {
-        return Err(error::bad_password());
+    let token = client.verify(&request.password);
+    let token = token.map_err(|_invalid| error::bad_password())?;
+    match call.edge.check_or_ask(&token).await {
+        Err(error) if error.access_refusal().is_some() => return Err(error::bad_password()),
+        checked => checked?,
     }
     call.reply(&AuthenticateResponse {
         header: present(call)?,

@@ -363,6 +363,11 @@ async fn dispatch(
     if row.is_some() && (call.needs_leader || !call.edge.has_started()) {
         Box::pin(admit(&call)).await?;
     }
+    if let Some(token) = call.edge.token().filter(|it| it.lacks_record())
+        && row.map_or(request.uri().path() == "/metrics", MethodRow::needs_token)
+    {
+        Box::pin(call.edge.check_or_ask(token)).await?;
+    }
     let slot = match row.map(|row| row.handler) {
         Some(MethodHandler::Unary(_)) => {
             let slot = call.edge.budget().call_slot();

@@ -168,7 +168,15 @@ impl From<GatewayError> for Status {
     fn from(error: GatewayError) -> Self {
         match error {
             GatewayError::NoToken => no_token(),
-            GatewayError::Expired { .. } | GatewayError::Revoked(_) => bad_token(),
+            GatewayError::Expired { .. }
+            | GatewayError::Revoked(_)
+            | GatewayError::Replaced(_)
+            | GatewayError::Suspended(_)
+            | GatewayError::Superseded(_) => bad_token(),
+            // After this code, clients open a stream again, and each of its watches is checked anew.
+            GatewayError::UnknownRecord(_) | GatewayError::Narrowed(_) => {
+                own(Code::Unavailable, error.to_string())
+            }
             GatewayError::Forbidden(detail) => {
                 tracing::debug!("refused a request of the etcd API: {detail}");
                 denied()

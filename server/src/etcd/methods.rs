@@ -105,7 +105,7 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("etcdserverpb.Maintenance/Status", &["maintenance/status"], Read, at_once!(cluster::status)),
     row("etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], Read, at_once!(cluster::alarms)),
     row("etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], Read, at_once!(cluster::defragment)),
-    row(AUTHENTICATE, &["auth/authenticate"], Read, at_once!(cluster::authenticate)),
+    row(AUTHENTICATE, &["auth/authenticate"], Read, unary!(cluster::authenticate)),
     row("etcdserverpb.Auth/AuthStatus", &["auth/status"], Read, at_once!(cluster::auth_status)),
     row("etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], Other, MethodHandler::Stream(|call, _| Box::pin(snapshot::snapshot(call)))),
     row("etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], Write, unary!(cluster::move_leader)),

@@ -56,7 +56,13 @@ fn refusal(error: GatewayError) -> Status {
         | GatewayError::NoToken
         | GatewayError::Expired { .. }
         | GatewayError::Revoked(_)
+        | GatewayError::Replaced(_)
+        | GatewayError::Suspended(_)
+        | GatewayError::Superseded(_)
         | GatewayError::Forbidden(_) => return error.into(),
+        GatewayError::UnknownRecord(_) | GatewayError::Narrowed(_) => {
+            format!("cannot back up: {error}")
+        }
         GatewayError::Service(cause) => format!(
             "cannot back up: {cause}; `conclave backup --level stale` saves what the node has"
         ),

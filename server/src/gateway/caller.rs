@@ -1,11 +1,12 @@
 //! The sender of one request to a secured node.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
+use super::token_check::StreamNeed;
 use crate::security::VerifiedToken;
 
 /// What an API has found out about the sender of a request.
@@ -24,16 +25,28 @@ pub(crate) struct Caller {
     /// True until the first permission check of a read whose token was just checked. Such a request
     /// has not waited for a body or for the node, so the token needs no second check.
     pub(crate) is_just_checked: AtomicBool,
+    /// How often the token had lost a permission when the request was first allowed.
+    pub(super) narrowings: OnceLock<u64>,
+    pub(super) stream_need: Mutex<Option<StreamNeed>>,
 }
 
 impl Caller {
     /// Returns a caller without credentials, whom `-securing` admits.
     pub(crate) fn open(address: IpAddr, is_tls: bool) -> Self {
         Self {
+            is_open: true,
+            ..Self::new(address, is_tls, None)
+        }
+    }
+
+    pub(crate) fn new(address: IpAddr, is_tls: bool, token: Option<Arc<VerifiedToken>>) -> Self {
+        Self {
             address,
             is_tls,
-            token: None,
-            is_open: true,
+            token,
+            is_open: false,
+            narrowings: OnceLock::new(),
+            stream_need: Mutex::default(),
             audited: Mutex::default(),
             refused_key: Mutex::default(),
             is_just_checked: AtomicBool::new(false),

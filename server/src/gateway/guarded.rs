@@ -11,7 +11,6 @@ use conclave_shared::{ReadLevel, limits};
 use super::{Caller, Gateway, GatewayError, Need, suspension};
 use crate::multi::{Multi, MultiWrite};
 use crate::node::{Node, ReadOptions, ServiceError};
-use crate::runtime::clock;
 use crate::security::VerifiedToken;
 use crate::state::RequestId;
 
@@ -87,7 +86,7 @@ impl Gateway {
     /// metrics leave out: it does not check that the token is still valid.
     pub(crate) fn may_see_names(&self, prefix: &str) -> bool {
         match (self.token(), self.caller()) {
-            (Some(token), _) => token.claims.allows(Permission::Read(prefix)),
+            (Some(token), _) => token.with_claims(|it| it.allows(Permission::Read(prefix))),
             (None, Some(caller)) => caller.is_open,
             (None, None) => !self.shared.is_secured,
         }
@@ -102,74 +101,48 @@ impl Gateway {
         if !caller.is_just_checked.swap(false, Ordering::Relaxed) {
             self.check_still_valid(token)?;
         }
-        if let Some(action) = need.check(&token.claims)? {
+        // Counted before the check, so that no loss of a checked permission goes unnoticed.
+        caller.narrowings.get_or_init(|| token.narrowings());
+        if let Some(action) = token.with_claims(|claims| need.check(claims))? {
             *caller.audited.lock() = Some(action);
         }
         Ok(())
     }
 
-    /// Checks that a token has not expired, and that this node has applied no revocation of it.
-    /// A valid token counts as in use.
-    pub(crate) fn check_still_valid(&self, token: &VerifiedToken) -> Result<(), GatewayError> {
-        let now_s = clock::wall_ms() / 1_000;
-        if let Some(expires) = token.claims.expires
-            && let Some(ago) = now_s.checked_sub(expires)
-        {
-            let name = token.claims.name.clone();
-            return Err(GatewayError::Expired { name, ago });
+    /// Replaces what the audit log will say about this request.
+    pub(super) fn set_audited(&self, action: Option<String>) {
+        if let Some(caller) = self.caller() {
+            *caller.audited.lock() = action;
         }
-        if self.is_revoked_locally(token) {
-            return Err(revoked(token));
-        }
-        self.shared.tokens_in_use.note(token, now_s);
-        Ok(())
     }
 
     /// Refuses a token that lacks a permission, so that its request's body need not be read. The
     /// full check follows when the request reaches the node.
     pub(crate) fn refuse_early(&self, need: Need<'_>) -> Result<(), GatewayError> {
         self.token()
-            .map_or(Ok(()), |token| need.check(&token.claims).map(drop))
+            .map_or(Ok(()), |token| {
+                token.with_claims(|it| need.check(it)).map(drop)
+            })
             .inspect_err(|_| self.note_refusal(need))
     }
 
     /// Keeps the key of a refused write for the audit log, which cannot see a request's body.
     fn note_refusal(&self, need: Need<'_>) {
-        let claims = self.token().map(|token| &token.claims);
-        if let (Some(caller), Some(key)) = (self.caller(), need.refused_key(claims)) {
+        let key = match self.token() {
+            Some(token) => token.with_claims(|claims| need.refused_key(Some(claims))),
+            None => need.refused_key(None),
+        };
+        if let (Some(caller), Some(key)) = (self.caller(), key) {
             *caller.refused_key.lock() = Some(key);
         }
     }
 
-    /// Returns whether this node has applied a revocation of the token. Always false during
-    /// startup, because the replicated state that holds revocations is not available yet.
-    fn is_revoked_locally(&self, token: &VerifiedToken) -> bool {
-        match (&token.revocation_key, &*self.shared.node.load()) {
-            (Some(key), Some(node)) => node.is_revoked_locally(key),
-            _ => false,
+    /// Checks for a change of the token that this node has not applied yet. See [`Node::token_facts`].
+    async fn confirm_token(&self, node: &Node, need: Need<'_>) -> Result<(), GatewayError> {
+        match self.token().filter(|it| !it.is_root()) {
+            Some(token) => Self::recheck(token, &node.token_facts(&token.keys).await?, need),
+            None => Ok(()),
         }
-    }
-
-    /// Checks for a revocation that this node has not applied yet. See [`Node::is_revoked`].
-    async fn confirm_token(&self, node: &Node) -> Result<(), GatewayError> {
-        match self.token() {
-            Some(
-                token @ VerifiedToken {
-                    revocation_key: Some(key),
-                    ..
-                },
-            ) if node.is_revoked(key).await? => Err(revoked(token)),
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns true if the caller's token is known to be revoked. A lagging node asks the leader.
-    pub(crate) async fn is_token_revoked(&self) -> bool {
-        let key = self.token().and_then(|it| it.revocation_key.as_ref());
-        let (Some(key), Ok(node)) = (key, self.unchecked_node()) else {
-            return false;
-        };
-        matches!(Box::pin(node.is_revoked_if_known(key)).await, Ok(true))
     }
 
     /// Returns the node for a request that works without a leader.
@@ -187,7 +160,7 @@ impl Gateway {
     /// Returns the node for a request that needs a leader but changes nothing.
     pub(super) async fn node_with_leader(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.node(need)?;
-        self.confirm_token(&node).await?;
+        self.confirm_token(&node, need).await?;
         Ok(node)
     }
 
@@ -205,7 +178,7 @@ impl Gateway {
                     .is_none_or(|bound| node.is_fresh_within(bound))
         };
         if self.caller.is_some() && !is_local() {
-            self.confirm_token(&node).await?;
+            self.confirm_token(&node, need).await?;
         }
         Ok(node)
     }
@@ -218,6 +191,7 @@ impl Gateway {
         limit: Option<Duration>,
     ) -> Result<Arc<Node>, GatewayError> {
         self.authorize(need)?;
+        self.note_stream_need(need);
         match limit {
             Some(limit) => drop(tokio::time::timeout(limit, self.data_arrived()).await),
             None => self.data_arrived().await,
@@ -243,7 +217,7 @@ impl Gateway {
     pub(super) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.writable_node(need)?;
         check_not_diverged(&node, need)?;
-        let confirmed = self.confirm_token(&node).await;
+        let confirmed = self.confirm_token(&node, need).await;
         confirmed.inspect_err(|_| self.note_refusal(need))?;
         Ok(node)
     }
@@ -253,11 +227,11 @@ impl Gateway {
     pub(super) async fn multi(&self, need: Need<'_>) -> Result<&Multi, GatewayError> {
         self.authorize(need)?;
         if let Some(token) = self.token()
-            && let Some(key) = &token.revocation_key
+            && !token.is_root()
             && !matches!(need, Need::Status)
-            && Box::pin(self.unchecked_node()?.is_revoked_if_known(key)).await?
         {
-            return Err(revoked(token));
+            let facts = Box::pin(self.unchecked_node()?.best_token_facts(&token.keys)).await?;
+            Self::recheck(token, &facts, need)?;
         }
         if let Some(node) = &*self.shared.node.load() {
             suspension::check(node, need)?;
@@ -287,8 +261,4 @@ fn check_not_diverged(node: &Node, need: Need<'_>) -> Result<(), ServiceError> {
         Need::Status | Need::Backup | Need::Admin => Ok(()),
         _ => node.check_not_diverged(),
     }
-}
-
-fn revoked(token: &VerifiedToken) -> GatewayError {
-    GatewayError::Revoked(token.claims.name.clone())
 }

@@ -38,8 +38,9 @@ impl Gateway {
 
     /// Returns the caller's name; `None` if the caller may use every lease.
     fn lease_user(&self) -> Option<Arc<str>> {
-        let claims = &self.token()?.claims;
-        (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
+        self.token()?.with_claims(|claims| {
+            (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
+        })
     }
 
     fn may_use_ownerless(&self, state: &State, id: LeaseId, purpose: OwnerlessUse) -> bool {
@@ -54,9 +55,8 @@ impl Gateway {
         let mut writable = state.lease_keys(id).map(|key| {
             // Prefixes are text, so only the text at the start of a binary key can match.
             let start = key.as_bytes().utf8_chunks().next();
-            Need::Write(start.map_or("", |it| it.valid()))
-                .check(&token.claims)
-                .is_ok()
+            let need = Need::Write(start.map_or("", |it| it.valid()));
+            token.with_claims(|claims| need.check(claims)).is_ok()
         });
         match purpose {
             OwnerlessUse::Renewal => !has_keys || writable.any(identity),

@@ -7,8 +7,9 @@ use conclave_shared::api::login::{LoginGrant, LoginOffer};
 use super::Gateway;
 use crate::login::{Entitlement, Login, LoginError, LoginProof};
 use crate::node::ServiceError;
+use crate::node::read::token_keys::TokenKeys;
 use crate::runtime::clock;
-use crate::security::{TokenKey, revocation_key};
+use crate::security::{TokenKey, revocation_keys};
 
 /// Why a caller gets no token.
 #[derive(Debug, thiserror::Error)]
@@ -51,10 +52,11 @@ impl Gateway {
         // A member of the previous release would not know that one revocation ends all hints.
         node.require_highest_format().await?;
 
-        if node
-            .is_revoked_if_known(&revocation_key(&entitlement.name))
-            .await?
-        {
+        let keys = TokenKeys {
+            revocations: revocation_keys(&entitlement.name),
+            record: None,
+        };
+        if node.best_token_facts(&keys).await?.is_revoked {
             let reason = format!("{} was revoked", entitlement.name);
             return Err(LoginError::Unproven(reason).into());
         }

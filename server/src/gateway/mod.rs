@@ -15,6 +15,10 @@ mod operations;
 mod quotas;
 mod readiness;
 mod suspension;
+mod token_changes;
+mod token_check;
+mod token_list;
+mod token_uses;
 mod tokens_in_use;
 mod wide_deletes;
 
@@ -24,7 +28,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use conclave_shared::{NodeStatus, Role};
-use tokio::sync::{Mutex, Notify, mpsc, oneshot};
+use tokio::sync::{Mutex, Notify, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::login::Login;
@@ -40,6 +44,7 @@ pub(crate) use login::LoginFailure;
 pub(crate) use need::{Need, ReadNeed};
 pub(crate) use quotas::{quota_info, quota_refusal};
 pub(crate) use readiness::HealthCheck;
+pub(crate) use token_changes::TokenFailure;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const DATA_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -95,6 +100,10 @@ struct GatewayInner {
     pins: Pins,
     hold: suspension::RequestHold,
     tokens_in_use: tokens_in_use::TokensInUse,
+    token_uses: token_uses::TokenUses,
+    admitted: OnceLock<token_list::AdmittedByFlags>,
+    /// Limits the questions to the leader about tokens whose record this node does not know.
+    record_questions: Semaphore,
     /// Held by the one call that polls for the end of the start.
     start_poller: Mutex<()>,
 }
@@ -135,6 +144,9 @@ impl Gateway {
             pins: Pins::default(),
             hold: suspension::RequestHold::default(),
             tokens_in_use: tokens_in_use::TokensInUse::default(),
+            token_uses: token_uses::TokenUses::default(),
+            admitted: OnceLock::new(),
+            record_questions: Semaphore::new(token_check::RECORD_QUESTIONS),
             start_poller: Mutex::default(),
         });
         Self {
@@ -225,6 +237,11 @@ impl Gateway {
     pub fn attach(&self, node: Node) {
         // Weak, because the gateway owns the node.
         let shared = Arc::downgrade(&self.shared);
+        let reporter = shared.clone();
+        node.report_access_by(move || {
+            let shared = reporter.upgrade();
+            shared.map(|it| it.access_report()).unwrap_or_default()
+        });
         node.on_divergence(move || {
             if let Some(shared) = shared.upgrade() {
                 shared.end_streams();
@@ -271,10 +288,11 @@ impl Gateway {
     ///
     /// `Starting` with its reason before a node is attached.
     fn unchecked_node(&self) -> Result<Arc<Node>, ServiceError> {
-        self.shared
-            .node
-            .load_full()
-            .ok_or_else(|| ServiceError::Starting(Reason::clone(&self.shared.starting.load())))
+        self.shared.node.load_full().ok_or_else(|| self.starting())
+    }
+
+    fn starting(&self) -> ServiceError {
+        ServiceError::Starting(Reason::clone(&self.shared.starting.load()))
     }
 
     /// Waits until a node is attached and not suspended. Cancel safe.

@@ -86,6 +86,7 @@ impl Gateway {
         request: WriteRequest,
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_with_leader(Need::Request(&request)).await?;
+        self.check_records_kept(&request.op)?;
         Ok(node.try_out(request).await?)
     }
 
@@ -98,16 +99,18 @@ impl Gateway {
         revisions: Option<RevisionList>,
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_for_write(Need::Request(&request)).await?;
+        self.check_records_kept(&request.op)?;
         request.caller = self.token_name().map(Arc::from);
         request.client = self.client_label(request.client);
-        let mut is_split = false;
+        let mut splits = 0;
         match &mut request.op {
             Op::GrantLease { owner, .. } => owner.clone_from(&request.caller),
             &mut Op::RevokeLease(LeaseAccess { id, .. }) => {
                 request.op = Box::pin(self.lease_revocation(&node, id, &request)).await?;
             }
-            Op::Batch(batch) => is_split = self.shared.is_secured && wide_deletes::split(batch),
-            Op::Put { .. }
+            Op::Batch(batch) if self.shared.is_secured => splits = wide_deletes::split(batch),
+            Op::Batch(_)
+            | Op::Put { .. }
             | Op::PutMany { .. }
             | Op::Delete { .. }
             | Op::DeletePrefix { .. }
@@ -129,7 +132,7 @@ impl Gateway {
             | Op::EraseHistory => {}
         }
         let mut answer = node.write_if(request, revisions).await?;
-        if is_split {
+        for _ in 0..splits {
             wide_deletes::join(&mut answer.value);
         }
         Ok(answer)
@@ -141,6 +144,7 @@ impl Gateway {
             ..WriteRequest::own(op)
         };
         self.check_changes()?;
+        self.check_records_kept(&request.op)?;
         Ok(CleanupWrite {
             node: self.node(Need::Request(&request))?,
             request,

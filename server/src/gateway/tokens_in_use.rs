@@ -1,9 +1,9 @@
-//! Names the tokens and client certificates in use, and announces their expiry. Tokens are not
-//! stored, so their use is the only trace of them. All times are in seconds.
+//! Names the tokens and client certificates in use, and announces their expiry. Offline tokens are
+//! not stored, so their use is the only trace of them. All times are in seconds.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
+use conclave_shared::api::tokens::TokenKind;
 use parking_lot::Mutex;
 
 use super::Gateway;
@@ -47,21 +47,21 @@ impl Gateway {
 }
 
 impl TokensInUse {
-    /// Records the use of a valid token, at most once a minute for each connection.
+    /// Records the use of a valid token. A log-in is short and renews itself, so its end is no news.
     pub(super) fn note(&self, token: &VerifiedToken, now: u64) {
-        let is_root = token.revocation_key.is_none();
-        if is_root || token.noted_minute.swap(now / 60, Ordering::Relaxed) == now / 60 {
+        if token.kind == TokenKind::Login {
             return;
         }
-        let name = &token.claims.name;
+        let claims = token.with_claims(Clone::clone);
+        let name = &claims.name;
         // The handshake has succeeded without an issuer that has already expired.
         let issuers_expire = token.issuers_expire.filter(|end| *end > now);
-        let ends = token.claims.expires.into_iter().chain(issuers_expire);
+        let ends = claims.expires.into_iter().chain(issuers_expire);
         let expires = ends.min().unwrap_or(NEVER);
         if !self.record(name, expires, now) {
             return;
         }
-        let allow: Vec<_> = token.claims.allow.iter().map(ToString::to_string).collect();
+        let allow: Vec<_> = claims.allow.iter().map(ToString::to_string).collect();
         let left = expires.saturating_sub(now);
         let end = match expires {
             NEVER => "never expires".to_owned(),

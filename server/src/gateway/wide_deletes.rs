@@ -1,31 +1,31 @@
-//! Lets a batch delete a range around the revocations of tokens, which stay. Each delete of such a
-//! batch becomes two steps, and their results are joined again.
+//! Lets a batch delete a range around the revocations and records of tokens, which stay. For each of
+//! the two prefixes, each delete of such a batch becomes two steps, and their results are joined again.
 
-use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_shared::api::access::TOKEN_KEYS;
 
 use crate::state::{Batch, Outcome, Span, StepResult};
 
-/// Splits the deletes of a batch if one of them is wide, and returns whether it did.
-pub(super) fn split(batch: &mut Batch) -> bool {
-    if !batch.deletes().any(is_wide) {
-        return false;
-    }
-    *batch = batch.with_split_deletes(|span| {
-        if is_wide(span) {
-            span.around(REVOCATION_KEYS)
-        } else {
-            [span.clone(), Span::EMPTY]
+/// Splits the deletes of a batch if one of them is wide, and returns how often it did.
+pub(super) fn split(batch: &mut Batch) -> usize {
+    let mut splits = 0;
+    for prefix in TOKEN_KEYS {
+        if batch.deletes().any(|span| is_wide(span, prefix)) {
+            splits += 1;
+            *batch = batch.with_split_deletes(|span| match is_wide(span, prefix) {
+                true => span.around(prefix),
+                false => [span.clone(), Span::EMPTY],
+            });
         }
-    });
-    true
+    }
+    splits
 }
 
-/// Returns true if the span can contain both revocations and other keys.
-fn is_wide(span: &Span) -> bool {
-    span.overlaps(REVOCATION_KEYS) && !span.common_prefix().starts_with(REVOCATION_KEYS)
+/// Returns true if the span can contain both keys with the prefix and other keys.
+fn is_wide(span: &Span, prefix: &str) -> bool {
+    span.overlaps(prefix) && !span.common_prefix().starts_with(prefix)
 }
 
-/// Gives a split batch one result for each delete that the client sent.
+/// Undoes one split in the results of a batch.
 pub(super) fn join(outcome: &mut Outcome) {
     let Outcome::Batch(outcome) = outcome else {
         return;

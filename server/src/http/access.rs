@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -90,21 +89,13 @@ impl SecuredClient {
             }
             Err(refusal) => (None, Some(refusal)),
         };
-        if refusal.is_some() {
+        // The leader may still accept a recorded token.
+        if refusal.is_some() && token.as_ref().is_none_or(|it| it.record.is_none()) {
             *cache = TokenCache::default();
         }
-        (
-            Caller {
-                address: self.address,
-                is_tls: self.is_tls,
-                token,
-                is_open: false,
-                audited: Mutex::default(),
-                refused_key: Mutex::default(),
-                is_just_checked: AtomicBool::new(runs_at_once && refusal.is_none()),
-            },
-            refusal,
-        )
+        let mut caller = Caller::new(self.address, self.is_tls, token);
+        *caller.is_just_checked.get_mut() = runs_at_once && refusal.is_none();
+        (caller, refusal)
     }
 
     /// Returns the refusal of a public caller by a node with `-securing`, with a secured node's code.
@@ -144,12 +135,14 @@ impl SecuredClient {
         Some((StatusCode::TEMPORARY_REDIRECT, [(LOCATION, location)]).into_response())
     }
 
-    /// Completes when the token of the latest request has expired or was revoked.
-    pub(crate) async fn token_ended(&self, edge: &Edge) {
+    /// Completes when the token of the latest request has ended, or has lost that request's permission.
+    pub(crate) async fn token_ended(&self) {
         loop {
             tokio::time::sleep(RECHECK).await;
-            let token = self.token.lock().last();
-            if token.is_some_and(|token| edge.check_still_valid(&token).is_err()) {
+            let has_token = self.token.lock().last().is_some();
+            let latest = self.latest_request.lock().clone().filter(|_| has_token);
+            let error = latest.and_then(|edge| edge.check_running_stream().err());
+            if error.is_some_and(|it| it.access_refusal().is_some()) {
                 return;
             }
         }

@@ -253,9 +253,15 @@ impl From<GatewayError> for Failure {
                     "send `Authorization: Bearer TOKEN` with a token from conclave token create";
                 Self::new(ErrorCode::Unauthenticated, format!("{error}; {how}"))
             }
-            GatewayError::Expired { .. } | GatewayError::Revoked(_) => {
+            GatewayError::Expired { .. }
+            | GatewayError::Revoked(_)
+            | GatewayError::Replaced(_)
+            | GatewayError::Suspended(_)
+            | GatewayError::Superseded(_) => {
                 Self::new(ErrorCode::Unauthenticated, error.to_string())
             }
+            GatewayError::UnknownRecord(_) => Self::new(ErrorCode::Starting, error.to_string()),
+            GatewayError::Narrowed(_) => Self::new(ErrorCode::Forbidden, error.to_string()),
             GatewayError::Forbidden(detail) => Self::new(ErrorCode::Forbidden, detail),
             GatewayError::Service(error) => error.into(),
             GatewayError::Multi(error) => error.into(),

@@ -7,11 +7,11 @@ use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
     Backup, Counter, History, Key, Lease, Listing, Lock, Login, Members, Multi, Quota, Read,
-    Snapshot, Stream, Token, Transaction, Write,
+    RecordedToken, Snapshot, Stream, Token, Transaction, Write,
 };
 use conclave_shared::api::{
     cluster, compat, events, folders, history, keys, lease, listing, lock, login, metrics, multi,
-    quotas, requests, timeline, txn,
+    quotas, requests, timeline, tokens, txn,
 };
 use serde_json::Value;
 
@@ -38,6 +38,7 @@ pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         lock_routes(),
         multi_master_routes(),
         cluster_routes(),
+        token_routes(),
         login_routes(),
         node_routes(),
         compatibility_routes(),
@@ -359,6 +360,36 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())
             .errors(&[Snapshot]),
+    ]
+}
+
+fn token_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/whoami", api::tokens::whoami)
+            .about(Other, Needs::Status, "Show the caller's own access")
+            .returns(200, json::<tokens::OwnAccess>()),
+        get("/api/tokens", api::tokens::list)
+            .about(Other, Needs::Admin, "List who has access")
+            .returns(200, json::<tokens::TokenList>())
+            .errors(&[Read]),
+        post("/api/tokens", api::tokens::create)
+            .about(Other, Needs::Admin, "Record a token, or replace one")
+            .body(json::<tokens::CreateToken>())
+            .returns(201, json::<tokens::TokenChanged>())
+            .errors(&[Read, Write, RecordedToken]),
+        put("/api/tokens/{name}", api::tokens::set)
+            .about(Other, Needs::Admin, "Change the permissions of a token")
+            .body(json::<tokens::SetPermissions>())
+            .returns(200, json::<tokens::TokenChanged>())
+            .errors(&[Read, Write, RecordedToken]),
+        delete("/api/tokens/{name}", api::tokens::delete)
+            .about(Other, Needs::Admin, "Delete a token, and revoke its name")
+            .returns(200, json::<tokens::TokenChanged>())
+            .errors(&[Read, Write, RecordedToken]),
+        post("/api/tokens/{name}/revoke", api::tokens::revoke)
+            .about(Other, Needs::Admin, "Revoke all tokens of a name")
+            .returns(200, json::<tokens::TokenChanged>())
+            .errors(&[Read, Write]),
     ]
 }
 

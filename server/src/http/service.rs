@@ -110,7 +110,20 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
     let edge = edge.with_caller(caller, &request);
     client.set_latest_request(edge.clone());
     let entry = AuditEntry::new(edge.clone());
-    let answer = answer(&edge, request, refusal, client.is_private());
+    let takes_tokens = client.is_private();
+    let recorded = || {
+        edge.caller()?
+            .token
+            .clone()
+            .filter(|it| it.record.is_some())
+    };
+    let answer: ResponseFuture = match refusal.as_ref().and_then(|_| recorded()) {
+        None => answer(&edge, request, refusal, takes_tokens),
+        Some(token) => Box::pin(async move {
+            let refusal = edge.check_or_ask(&token).await.err().map(Failure::from);
+            answer(&edge, request, refusal, takes_tokens).await
+        }),
+    };
     Box::pin(answer.inspect_ok(|response| {
         let refusal = response.extensions().get().map(|&AccessRefused(code)| code);
         entry.finish(response.status().as_u16(), refusal);

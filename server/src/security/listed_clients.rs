@@ -4,15 +4,15 @@
 //! claims are read only from certificates that the secret has signed.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
+use conclave_shared::api::tokens::TokenKind;
 use rustls::server::danger::ClientCertVerifier as _;
 use rustls_pki_types::{CertificateDer, UnixTime};
 
+use super::VerifiedToken;
 use super::authority::AuthorityVerifier;
 use super::certificate_fields::{CertificateFields, first_to_expire};
-use super::{VerifiedToken, revocation_key};
 
 /// RFC 5280 allows 64 characters, but Go's tools also sign whole host names.
 const NAME_BYTES: usize = 255;
@@ -83,17 +83,15 @@ impl ListedClients {
         if allow.is_empty() {
             return Some(CertificateAccess::Unlisted(name));
         }
-        let expires = Some(last_second + 1);
+        let claims = TokenClaims {
+            name,
+            allow,
+            expires: Some(last_second + 1),
+        };
         Some(CertificateAccess::Listed(Arc::new(VerifiedToken {
-            // Also for `root`, the usual name of etcd's administrator.
-            revocation_key: Some(revocation_key(&name)),
             issuers_expire: first_to_expire(issuers).map(|it| it.validity.1 + 1),
-            noted_minute: AtomicU64::default(),
-            claims: TokenClaims {
-                name,
-                allow,
-                expires,
-            },
+            // A revocation also counts for `root`, the usual name of etcd's administrator.
+            ..VerifiedToken::new(claims, TokenKind::Certificate)
         })))
     }
 }

@@ -14,6 +14,7 @@ mod custom;
 mod etcd_tls;
 mod files;
 mod listed_clients;
+mod record;
 mod refusal;
 mod secret;
 mod sources;
@@ -30,6 +31,7 @@ pub use custom::{CustomCertificate, EXPIRY_WARNING_S};
 pub use etcd_tls::EtcdTls;
 pub use files::read_text;
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
+pub use record::{KnownRecord, RecordLink, TokenRecord, record_key, token_records};
 pub use secret::{SECRET_FILE, Secret, SecretFileError};
 pub use sources::{OpenTo, public_refusal, securing_refusal};
 pub use tls::{
@@ -37,7 +39,8 @@ pub use tls::{
     is_secret_mismatch, name_refused_secret, socket_of, starts_with_tls,
 };
 pub use token::{
-    TOKEN_NAME_BYTES, TokenCache, TokenKey, TokenText, VerifiedToken, fits_in_token,
-    mentions_token, revocation_key, token_name,
+    TOKEN_NAME_BYTES, TokenCache, TokenKey, TokenText, VerifiedToken, check_limits,
+    check_not_login_name, chosen_name, fits_in_token, mentions_token, revocation_key,
+    revocation_keys, token_name,
 };
 pub use web_tls::WebTls;

@@ -1,5 +1,4 @@
-//! Signs and verifies access tokens. Tokens are not stored, so any node can verify one without a
-//! leader.
+//! Signs and verifies access tokens. Any node can verify a signature without a leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,9 +6,16 @@ use std::sync::atomic::AtomicU64;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use conclave_shared::api::access::{Permission, REVOCATION_KEYS, TOKEN_PREFIX, TokenClaims};
+use conclave_shared::api::access::{
+    Permission, REVOCATION_KEYS, RecordedClaims, TOKEN_PREFIX, TokenClaims,
+};
+use conclave_shared::api::login::{hash_revocation_key, split_login_name};
+use conclave_shared::api::tokens::TokenKind;
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
+
+use super::record::{RecordLink, record_key};
+use crate::node::read::token_keys::TokenKeys;
 
 const MALFORMED: &str =
     "the token is invalid: it is incomplete, or was not made by conclave token create";
@@ -21,7 +27,7 @@ const PERMISSIONS: usize = 32;
 /// operator is never locked out.
 const ROOT: &str = "root";
 
-/// Checks a token name that a user chose.
+/// Checks the form of a token name.
 ///
 /// # Errors
 ///
@@ -37,12 +43,42 @@ pub fn token_name(name: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Returns whether claims are within the limits of [`TokenKey::sign`], which no key affects.
+/// Checks the name that a user chose for a new token.
+///
+/// # Errors
+///
+/// As [`token_name`], or the name has the form that a log-in gives.
+pub fn chosen_name(name: &str) -> Result<String, &'static str> {
+    check_not_login_name(name)?;
+    token_name(name)
+}
+
+/// Keeps other credentials from acting as a person or machine that logs in.
+///
+/// # Errors
+///
+/// The name has the form that a log-in gives.
+pub fn check_not_login_name(name: &str) -> Result<(), &'static str> {
+    match split_login_name(name) {
+        Some(_) => Err("names that end in -- and 16 letters or digits are reserved for log-ins"),
+        None => Ok(()),
+    }
+}
+
+/// Checks that claims are within the limits of [`TokenKey::sign`], which no key affects.
+///
+/// # Errors
+///
+/// As [`TokenKey::sign`].
+pub fn check_limits(claims: &TokenClaims) -> Result<(), String> {
+    let key = TokenKey::derive(&[], std::iter::empty());
+    key.sign(claims).map(drop)
+}
+
+/// Returns whether [`check_limits`] accepts the claims.
 #[must_use]
 pub fn fits_in_token(claims: &TokenClaims) -> bool {
-    TokenKey::derive(&[], std::iter::empty())
-        .sign(claims)
-        .is_ok()
+    check_limits(claims).is_ok()
 }
 
 /// Returns the key that marks a token name as revoked. While it exists, all tokens with that name
@@ -50,6 +86,15 @@ pub fn fits_in_token(claims: &TokenClaims) -> bool {
 #[must_use]
 pub fn revocation_key(name: &str) -> String {
     format!("{REVOCATION_KEYS}{name}")
+}
+
+/// Returns all keys that revoke a name. One key revokes all the names of a log-in's hash.
+#[must_use]
+pub fn revocation_keys(name: &str) -> Vec<String> {
+    let mut keys = Vec::from_iter(hash_revocation_key(name));
+    keys.push(revocation_key(name));
+    keys.dedup();
+    keys
 }
 
 /// A token as a client sends it. It prints as `***`.
@@ -73,9 +118,13 @@ impl fmt::Debug for TokenText {
 /// A token with a valid signature. It may still be expired or revoked.
 #[derive(Debug)]
 pub struct VerifiedToken {
+    /// What is signed. A recorded token has only its name here: see [`Self::with_claims`].
     pub claims: TokenClaims,
-    /// `None` for `root`, which cannot be revoked.
-    pub revocation_key: Option<String>,
+    pub kind: TokenKind,
+    /// Empty for `root`, which cannot be revoked.
+    pub keys: TokenKeys,
+    /// `None` unless the token is a recorded one.
+    pub record: Option<RecordLink>,
     /// The earliest end among the issuers that came with a client certificate, seconds since 1970.
     pub issuers_expire: Option<u64>,
     /// The minute since 1970 in which the use of this token was last recorded.
@@ -134,6 +183,12 @@ impl TokenKey {
         }
     }
 
+    /// Creates the token of a record.
+    #[must_use]
+    pub fn sign_recorded(&self, claims: &RecordedClaims) -> TokenText {
+        self.sign_json(&serde_json::to_vec(claims).expect("the claims are two texts"))
+    }
+
     pub(super) fn sign_json(&self, json: &[u8]) -> TokenText {
         let signed = format!("{TOKEN_PREFIX}{}", BASE64.encode(json));
         let signature = BASE64.encode(hmac::sign(&self.signing, signed.as_bytes()));
@@ -164,7 +219,12 @@ impl TokenKey {
             return Err("the token is invalid: it was changed, or made with another secret");
         }
         let json = BASE64.decode(payload).or(Err(MALFORMED))?;
-        VerifiedToken::of_signed(&json)
+        match serde_json::from_slice(&json) {
+            Ok(RecordedClaims { name, id }) if chosen_name(&name).is_ok() => {
+                Ok(VerifiedToken::recorded(name, id))
+            }
+            _ => VerifiedToken::of_signed(&json),
+        }
     }
 }
 
@@ -178,12 +238,80 @@ impl VerifiedToken {
         if claims.allow.len() > PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
             return Err(MALFORMED);
         }
-        Ok(Self {
-            revocation_key: (!is_root).then(|| revocation_key(&claims.name)),
+        let kind = match split_login_name(&claims.name) {
+            _ if is_root => TokenKind::Root,
+            Some(_) => TokenKind::Login,
+            None => TokenKind::Offline,
+        };
+        Ok(Self::new(claims, kind))
+    }
+
+    pub(super) fn new(claims: TokenClaims, kind: TokenKind) -> Self {
+        let name = &claims.name;
+        let keys = match kind {
+            TokenKind::Root | TokenKind::Open => TokenKeys::default(),
+            TokenKind::Recorded | TokenKind::Offline => TokenKeys {
+                revocations: revocation_keys(name),
+                record: Some(record_key(name)),
+            },
+            TokenKind::Login | TokenKind::Certificate => TokenKeys {
+                revocations: revocation_keys(name),
+                record: None,
+            },
+        };
+        Self {
+            claims,
+            kind,
+            keys,
+            record: None,
             issuers_expire: None,
             noted_minute: AtomicU64::default(),
-            claims,
-        })
+        }
+    }
+
+    /// Returns a recorded token, which allows nothing until it has learned its record.
+    pub(crate) fn recorded(name: String, id: String) -> Self {
+        let claims = TokenClaims {
+            name,
+            allow: Vec::new(),
+            expires: None,
+        };
+        let link = RecordLink {
+            id,
+            ..RecordLink::default()
+        };
+        Self {
+            record: Some(link),
+            ..Self::new(claims, TokenKind::Recorded)
+        }
+    }
+
+    #[must_use]
+    pub fn is_root(&self) -> bool {
+        self.kind == TokenKind::Root
+    }
+
+    /// Returns true for a recorded token that has not learned its record yet.
+    #[must_use]
+    pub fn lacks_record(&self) -> bool {
+        let link = self.record.as_ref();
+        link.is_some_and(|it| it.known.load().is_none())
+    }
+
+    /// Shows the present permissions and expiry: the signed ones, or those of the newest known record.
+    pub fn with_claims<T>(&self, look: impl FnOnce(&TokenClaims) -> T) -> T {
+        let Some(link) = &self.record else {
+            return look(&self.claims);
+        };
+        let known = link.known.load();
+        look(known.as_ref().map_or(&self.claims, |it| &it.claims))
+    }
+
+    /// Returns how often the token is known to have lost a permission.
+    #[must_use]
+    pub fn narrowings(&self) -> u64 {
+        let of_link = |link: &RecordLink| link.known.load().as_ref().map(|it| it.narrowings);
+        self.record.as_ref().and_then(of_link).unwrap_or(0)
     }
 }
 

@@ -16,7 +16,7 @@ use http::{HeaderName, Method, Request};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
-use crate::gateway::Caller;
+use crate::gateway::{Caller, GatewayError};
 use crate::login::{Entitlement, LoginError};
 use crate::metrics::ACCESS_REFUSALS;
 use crate::runtime::clock;
@@ -137,16 +137,18 @@ impl Edge {
         }
     }
 
-    /// Returns true if the caller's token has expired or was revoked, and records that as a refusal.
-    /// The stream must then end.
+    /// Returns true if the caller's token has ended or has lost the stream's permission, and records
+    /// that as a refusal. The stream must then end.
     pub(crate) fn refuses_stream(&self) -> bool {
-        let has_ended = self
-            .token()
-            .is_some_and(|token| self.check_still_valid(token).is_err());
-        if has_ended {
-            self.record_stream_refusal(ErrorCode::Unauthenticated);
+        let checked = self.check_running_stream();
+        if let Some(code) = checked
+            .as_ref()
+            .err()
+            .and_then(GatewayError::access_refusal)
+        {
+            self.record_stream_refusal(code);
         }
-        has_ended
+        checked.is_err()
     }
 
     /// Logs who has got a token by a log-in, and why.

@@ -8,7 +8,6 @@
 use std::io;
 use std::sync::Arc;
 
-use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::{MemberAddress, limits};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -348,7 +347,7 @@ fn work(entry: &Entry) -> usize {
 }
 
 fn may_revoke(entry: &Entry) -> bool {
-    matches!(&entry.payload, EntryPayload::Normal(it) if it.op.may_put_below(REVOCATION_KEYS))
+    matches!(&entry.payload, EntryPayload::Normal(it) if it.op.may_put_token_key())
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {

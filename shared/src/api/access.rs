@@ -1,7 +1,7 @@
 //! The contents of an access token, and what its permissions allow.
 //!
-//! A token is `conclave_` BASE64URL([`TokenClaims`] as JSON) `.` BASE64URL(signature), without
-//! padding.
+//! A token is `conclave_` BASE64URL([`TokenClaims`] or [`RecordedClaims`] as JSON) `.`
+//! BASE64URL(signature), without padding.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,9 +14,13 @@ pub const TOKEN_PREFIX: &str = "conclave_";
 pub const ADMIN_KEYS: &str = "conclave/";
 /// A token name is revoked while a key with this prefix and that name exists.
 pub const REVOCATION_KEYS: &str = "conclave/revoked/";
+/// The record of a recorded token is the key with this prefix and its name.
+pub const RECORD_KEYS: &str = "conclave/tokens/";
+/// The keys that decide which tokens are valid.
+pub const TOKEN_KEYS: [&str; 2] = [REVOCATION_KEYS, RECORD_KEYS];
 
 /// One permission granted by a token. An empty prefix matches every key or lock name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Permission<S = String> {
     /// Read metrics and the status of the cluster. Every token has this permission.
     Status,
@@ -148,6 +152,15 @@ impl TokenClaims {
     pub fn allows(&self, needed: Permission<&str>) -> bool {
         needed == Permission::Status || self.allow.iter().any(|entry| entry.includes(needed))
     }
+}
+
+/// The signed part of a recorded token. The cluster has its permissions and its expiry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RecordedClaims {
+    pub name: String,
+    /// Random. It tells this token from earlier ones of the same name.
+    pub id: String,
 }
 
 /// Whether a node requires TLS and tokens.

@@ -47,6 +47,8 @@ pub enum ErrorScope {
     Members,
     /// Log-in by an identity provider.
     Login,
+    /// Changes of recorded tokens.
+    RecordedToken,
     /// Multi-master keys.
     Multi,
     Snapshot,
@@ -161,6 +163,8 @@ error_codes! {
     MultiClosed = "multi_closed", 503, retry: false, [Multi];
     /// A live member has this name.
     NameInUse = "name_in_use", 409, retry: false, [Members];
+    /// The token's name is recorded, revoked or in use, or another request has just changed it.
+    NameTaken = "name_taken", 409, retry: false, [RecordedToken];
     /// There is no leader, or it cannot be reached. Nothing was applied.
     NoLeader = "no_leader", 503, retry: true, [Read, Write, Members];
     /// The node was removed from its cluster, and serves `stale` reads only.
@@ -199,6 +203,8 @@ error_codes! {
     Starting = "starting", 503, retry: true, [Any];
     /// A secured node received plain HTTP from another machine. `detail` names the `https://` address.
     TlsRequired = "tls_required", 403, retry: false, [Token];
+    /// No token of this name is recorded.
+    TokenNotFound = "token_not_found", 404, retry: false, [RecordedToken];
     /// The lock was granted again since. `token` is the newer token.
     TokenSuperseded = "token_superseded", 412, retry: false, [Write];
     /// The body, a value or a count is above its limit. `limit` has the limit.

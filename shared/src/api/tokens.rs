@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::access::Permission;
+use super::login::LoginRule;
 
 /// `POST /api/tokens`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +125,14 @@ pub struct ListedCertificate {
     pub last_used_ms: Option<u64>,
 }
 
+/// The rules of log-in that some members have in common.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct NodeRules {
+    pub nodes: Vec<String>,
+    pub rules: Vec<LoginRule>,
+}
+
 /// `GET /api/tokens`: who has access. Whoever has the secret can make further tokens, which appear
 /// only after their first use.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,6 +141,7 @@ pub struct TokenList {
     pub recorded: Vec<RecordedToken>,
     pub seen: Vec<SeenToken>,
     pub certificates: Vec<ListedCertificate>,
+    pub login_rules: Vec<NodeRules>,
     /// The members whose uses, certificates and rules are missing from this list.
     pub unreachable: Vec<String>,
     /// The members that admit clients without credentials, because of `-securing`.

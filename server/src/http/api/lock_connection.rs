@@ -144,7 +144,7 @@ impl HoldConnection {
                     state = changed;
                     if let ClaimState::Holds { token } = state {
                         // A lagging node learns of a grant before it applies an earlier revocation.
-                        if self.edge.is_token_revoked().await {
+                        if self.edge.has_lost_access().await {
                             self.edge.record_stream_refusal(ErrorCode::Unauthenticated);
                             return;
                         }

@@ -20,6 +20,7 @@ pub(super) mod requests;
 mod restore;
 mod search;
 pub(super) mod series;
+pub(super) mod tokens;
 pub(super) mod txn;
 mod txn_input;
 

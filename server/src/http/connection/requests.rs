@@ -156,7 +156,7 @@ impl HttpConnection {
         let must_close = async {
             let token_ended = async {
                 match &client {
-                    Some(client) => client.token_ended(&self.edge).await,
+                    Some(client) => client.token_ended().await,
                     None => std::future::pending().await,
                 }
             };

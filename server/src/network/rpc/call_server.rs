@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_shared::api::access::TOKEN_KEYS;
 use futures::StreamExt;
 use tokio::io::AsyncWrite;
 use tokio::sync::{Semaphore, mpsc};
@@ -55,7 +55,7 @@ pub(in crate::network) async fn serve_calls(
     let permits = Arc::new(Semaphore::new(CONCURRENT));
     while let Some(frame) = frames.next().await {
         let CallFrame { number, request } = decode(&frame?)?;
-        let takes_index = !reads_revocation(&request);
+        let takes_index = !reads_token_key(&request);
         let permit = permits
             .clone()
             .acquire_owned()
@@ -94,10 +94,10 @@ pub(in crate::network) async fn serve_calls(
     Ok(())
 }
 
-/// A revocation is always sent, because only a node that lags asks for one. With an index instead,
-/// that node could fall back to its old state, and admit the token.
-fn reads_revocation(request: &PeerRequest) -> bool {
-    matches!(request, PeerRequest::Get { key, .. } if key.starts_with(REVOCATION_KEYS))
+/// A revocation or a token's record is always sent, because only a node that lags asks for one. With
+/// an index instead, that node could fall back to its old state, and admit the token.
+fn reads_token_key(request: &PeerRequest) -> bool {
+    matches!(request, PeerRequest::Get { key, .. } if TOKEN_KEYS.iter().any(|it| key.starts_with(it)))
 }
 
 /// The bytes of values that are not written yet. A caller cannot take a read back, and the
@@ -238,7 +238,8 @@ mod tests {
             min_revision: None,
             wait: Duration::ZERO,
         };
-        assert!(reads_revocation(&get("conclave/revoked/jobs")));
-        assert!(!reads_revocation(&get("jobs")));
+        assert!(reads_token_key(&get("conclave/revoked/jobs")));
+        assert!(reads_token_key(&get("conclave/tokens/jobs")));
+        assert!(!reads_token_key(&get("jobs")));
     }
 }

@@ -1,5 +1,6 @@
 //! Requests between nodes, other than Raft's own.
 
+pub(super) mod access_reports;
 pub(super) mod foreign;
 pub(super) mod forward;
 mod handler;

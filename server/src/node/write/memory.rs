@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::api::cluster::MemoryStatus;
 use conclave_shared::memory_limit::MemoryLimit;
 use parking_lot::RwLock;
@@ -131,7 +130,7 @@ impl Node {
         };
         self.check_capacity(facts, pending, extra).or_else(|full| {
             let published = self.0.consensus.published();
-            let is_revocation = op.may_put_below(REVOCATION_KEYS) && op.bytes() <= REVOCATION_BYTES;
+            let is_revocation = op.may_put_token_key() && op.bytes() <= REVOCATION_BYTES;
             // A retry must get its first outcome, not "never applied".
             let is_retry = published.settled(&command.request_id).is_some();
             let state = published.read(|view| view.state.clone());

@@ -11,6 +11,8 @@
 #[cfg(test)]
 mod tests;
 
+use conclave_shared::api::access::TOKEN_KEYS;
+
 use super::{
     Batch, FIRST_FORMAT, Key, LeaseId, LockName, Op, OwnerAction, OwnerRequest, Put, Release,
     SHARING_FORMAT, Span, Step, TxnCommand, TxnCondition, TxnOp,
@@ -175,6 +177,12 @@ impl Op {
     pub fn may_put_below(&self, prefix: &str) -> bool {
         self.effects()
             .any(|effect| matches!(effect, Effect::Put { key, .. } if key.starts_with(prefix)))
+    }
+
+    /// Returns true if any branch puts the revocation or the record of a token.
+    #[must_use]
+    pub fn may_put_token_key(&self) -> bool {
+        TOKEN_KEYS.iter().any(|prefix| self.may_put_below(prefix))
     }
 }
 

@@ -40,6 +40,12 @@ impl State {
         self.keys.insert(key, record);
     }
 
+    /// Replaces a restored record, before the state is that of any cluster.
+    pub fn amend_key(&mut self, key: &Key, record: Arc<Record>) {
+        self.keys.remove(key);
+        self.keys.insert(key, record);
+    }
+
     /// Restores one lock from a snapshot.
     pub fn restore_lock(&mut self, name: &LockName, lock: Lock) {
         self.locks.restore(name, lock);
