@@ -7,13 +7,10 @@ use conclave_shared::api::tokens::{CreateToken, SetPermissions, TokenChanged};
 use gloo_net::http::Method;
 
 use super::http::FetchRequest;
-use crate::{
-    browser::now_ms,
-    model::{
-        address::escape,
-        failure::ApiError,
-        tokens::{AccessListing, AccessTable, TokenAction, revocation_keys},
-    },
+use crate::model::{
+    address::escape,
+    failure::ApiError,
+    tokens::{AccessListing, AccessTable, TokenAction},
 };
 
 /// Reads who has access.
@@ -43,23 +40,8 @@ pub(crate) async fn change(
         TokenAction::Change => {
             FetchRequest::new(Method::PUT, target).json_body(&SetPermissions { allow: token.allow })
         }
-        TokenAction::Revoke => return revoke(token.name).await,
+        TokenAction::Revoke => FetchRequest::new(Method::POST, target + "/revoke"),
         TokenAction::Delete => FetchRequest::new(Method::DELETE, target),
     };
     request.json().await
-}
-
-/// Writes the keys that revoke a name, as `conclave token revoke` does.
-async fn revoke(name: String) -> Result<TokenChanged, ApiError> {
-    let value = format!(r#"{{"revoked_ms":{}}}"#, now_ms() as u64);
-    for key in revocation_keys(&name) {
-        let request = FetchRequest::new(Method::PUT, format!("/api/keys?key={}", escape(&key)));
-        let request = request.header("content-type", "application/json");
-        request.text(&value).send().await?;
-    }
-    Ok(TokenChanged {
-        name,
-        token: None,
-        members_behind: Vec::new(),
-    })
 }

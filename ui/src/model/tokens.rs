@@ -1,13 +1,18 @@
 //! The rows of the Access screen: tokens, certificates and rules of log-in, and what can be done with them.
 
+use conclave_shared::ErrorCode;
 use conclave_shared::api::{
-    access::{Permission, REVOCATION_KEYS},
-    login::{LoginRule, hash_revocation_key},
-    tokens::{TokenKind, TokenState},
+    access::Permission,
+    login::LoginRule,
+    tokens::{NodeRules, TokenKind, TokenState},
 };
 use serde::Deserialize;
 
-use super::{invisible::visible, text::age};
+use super::{
+    failure::{ApiError, UserMessage},
+    invisible::visible,
+    text::age,
+};
 
 /// The response to `GET /api/tokens`. One type reads its three kinds of rows, which keeps the page small.
 #[derive(Debug, Deserialize)]
@@ -15,18 +20,10 @@ pub struct AccessListing {
     recorded: Vec<AccessRow>,
     seen: Vec<AccessRow>,
     certificates: Vec<AccessRow>,
-    #[serde(default)]
-    login_rules: Vec<RuleSet>,
+    login_rules: Vec<NodeRules>,
     unreachable: Vec<String>,
     open_members: Vec<String>,
     incomplete_members: Vec<String>,
-}
-
-/// The rules of log-in that some members have in common.
-#[derive(Debug, Deserialize)]
-struct RuleSet {
-    nodes: Vec<String>,
-    rules: Vec<LoginRule>,
 }
 
 /// A token, a certificate, or a rule of log-in.
@@ -246,6 +243,23 @@ impl TokenAction {
         }
     }
 
+    /// Explains why the change failed.
+    #[must_use]
+    pub fn failure(self, why: &ApiError) -> UserMessage {
+        use ErrorCode::{InvalidArgument, NameTaken, TokenNotFound};
+        let message = why.message();
+        if why.may_be_applied() {
+            return message.suffixed(" Check the list to see whether the change was applied.");
+        }
+        match why.code() {
+            // The node's reasons for these are not whole sentences.
+            Some(InvalidArgument | NameTaken | TokenNotFound) => {
+                message.prefixed("Nothing was changed: ").suffixed(".")
+            }
+            _ => message,
+        }
+    }
+
     /// Returns true if the change ends the name's access.
     #[must_use]
     pub const fn ends_access(self) -> bool {
@@ -257,15 +271,6 @@ impl TokenAction {
     pub const fn issues(self) -> bool {
         matches!(self, Self::Create | Self::Replace)
     }
-}
-
-/// Returns the keys that revoke a name, in the order in which to write them. The hash of a log-in
-/// comes first, because it also ends the person's other names.
-#[must_use]
-pub fn revocation_keys(name: &str) -> Vec<String> {
-    let mut keys = Vec::from_iter(hash_revocation_key(name));
-    keys.push(REVOCATION_KEYS.to_owned() + name);
-    keys
 }
 
 /// Writes permissions for display. None of them has a line break or an invisible character afterwards.
@@ -354,12 +359,14 @@ mod tests {
                 nodes: vec!["n0".to_owned()],
                 last_used_ms: None,
             }],
+            login_rules: vec![NodeRules {
+                nodes: vec!["n0".to_owned()],
+                rules: vec![rule],
+            }],
             unreachable: vec!["n1".to_owned(), "n2".to_owned()],
             ..TokenList::default()
         };
-        let mut list = serde_json::json!(list);
-        list["login_rules"] = serde_json::json!([{ "nodes": ["n0"], "rules": [rule] }]);
-        let listing: AccessListing = serde_json::from_value(list).unwrap();
+        let listing: AccessListing = serde_json::from_value(serde_json::json!(list)).unwrap();
         listing.into()
     }
 
@@ -399,18 +406,6 @@ mod tests {
         assert_eq!(names("", Some("prod/")), ["ops", "db", "ada"]);
         assert_eq!(names("", Some("test/")), ["ops", "ada"]);
         assert_eq!(names("o", None), ["ops", "old"]);
-    }
-
-    #[test]
-    fn a_login_is_also_revoked_by_its_hash() {
-        assert_eq!(revocation_keys("jobs"), ["conclave/revoked/jobs"]);
-        assert_eq!(
-            revocation_keys("ada--abcdefgh234567ab"),
-            [
-                "conclave/revoked/--abcdefgh234567ab",
-                "conclave/revoked/ada--abcdefgh234567ab"
-            ]
-        );
     }
 
     #[test]

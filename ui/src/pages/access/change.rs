@@ -6,10 +6,11 @@ use leptos::prelude::*;
 use super::AccessScreen;
 use crate::{
     api::{Login, tokens},
-    browser::{after, focus, spawn},
+    browser::{after, focus, now_ms, spawn},
     model::{
         failure::UserMessage,
         keys::name::ttl_seconds,
+        text::age,
         tokens::{TokenAction, permission_list, read_permissions},
     },
     parts::{Button, CopyButton, Dialog, Field, Line, ProblemBox, Span, toast, unless_hidden},
@@ -66,6 +67,12 @@ impl TokenForm {
         let mut warning = String::new();
         if Login::of_tab().name().as_ref() == Some(&name) {
             warning += "This page uses this token. ";
+        }
+        let own_end = Login::of_tab().read(|it| it.claims.expires).flatten();
+        if let Some(end) = own_end.filter(|_| action.issues()) {
+            let left = age((end * 1_000).saturating_sub(now_ms() as u64));
+            warning +=
+                &format!("Your own access ends in {left}, so the token needs a shorter TTL.");
         }
         let created = self.screen.list.look(|it| it.created_by(&name));
         if action.ends_access() && !created.is_empty() {
@@ -178,10 +185,7 @@ impl TokenForm {
         if !ttl.trim().is_empty() {
             token.ttl_ms = Some(ttl_seconds(&ttl)? * 1_000);
         }
-        tokens::change(self.action, token).await.map_err(|why| {
-            let unknown = " Check the list to see whether the change was applied.";
-            why.message()
-                .suffixed(if why.may_be_applied() { unknown } else { "" })
-        })
+        let changed = tokens::change(self.action, token).await;
+        changed.map_err(|why| self.action.failure(&why))
     }
 }
