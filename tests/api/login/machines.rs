@@ -3,7 +3,8 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use conclave_tests::api::login::{
-    GITHUB_RULES, GITLAB_RULES, assert_login_refused, cluster_with_rules, github_job, gitlab_job, issued_by, post_jwt,
+    GITHUB_RULES, GITLAB_RULES, assert_login_refused, cluster_with_rules, github_job, gitlab_job,
+    issued_by, post_jwt,
 };
 use conclave_tests::identity_provider::{ImitatedKey, ImitatedProvider, merged};
 use futures::future::join_all;
