@@ -62,7 +62,7 @@ enum ClientProgram {
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 22] = [
+const SCENARIOS: [(&str, ClientProgram); 23] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
@@ -72,6 +72,7 @@ const SCENARIOS: [(&str, ClientProgram); 22] = [
     ("kubeadm", ClientProgram::Kubernetes),
     ("kubernetes", ClientProgram::Kubernetes),
     ("kubernetes-faults", ClientProgram::Kubernetes),
+    (LOGIN, ClientProgram::Kubernetes),
     (MOVE, ClientProgram::Kubernetes),
     (MEASUREMENT, ClientProgram::Kubernetes),
     ("secured", ClientProgram::Kubernetes),
@@ -86,6 +87,7 @@ const SCENARIOS: [(&str, ClientProgram); 22] = [
     ("rust-locks", ClientProgram::RustClient),
     ("rolling-restarts", ClientProgram::GoClient),
 ];
+const LOGIN: &str = "kubernetes-login";
 const MOVE: &str = "kubernetes-move";
 const PASSWORDS_MOVE: &str = "passwords-move";
 const BACKUP_JOB: &str = "backup-job";
@@ -94,7 +96,7 @@ const MEASUREMENT: &str = "kubernetes-scale";
 /// These start programs as other users.
 const NEED_ROOT: [&str; 2] = ["kubernetes-faults", "patroni"];
 /// etcd has neither Conclave's tokens nor its backups.
-const CONCLAVE_ONLY: [&str; 4] = ["secured", MOVE, PASSWORDS_MOVE, BACKUP_JOB];
+const CONCLAVE_ONLY: [&str; 5] = ["secured", LOGIN, MOVE, PASSWORDS_MOVE, BACKUP_JOB];
 
 /// Runs the etcdctl scenarios against the dev server. They mostly wait, so they run at once.
 ///
