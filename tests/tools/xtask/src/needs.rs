@@ -29,7 +29,7 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
     (
         "ip",
         "iproute2",
-        &["test", "faults", "clients", "openapi", "wine"],
+        &["test", "faults", "clients", "browser", "openapi", "wine"],
     ),
     (
         windows::COMPILER,
@@ -44,7 +44,7 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
     ("jq", "jq", &["faults", "clients"]),
     ("mkfs.ext4", "e2fsprogs", &["faults"]),
     ("nginx", "nginx-light", &["faults", "browser"]),
-    ("openssl", "openssl", &["faults", "clients"]),
+    ("openssl", "openssl", &["faults", "clients", "browser"]),
     ("pgrep", "procps", &["faults"]),
     ("rsync", "rsync", &["faults"]),
     ("mandoc", "mandoc", &["packaging"]),
