@@ -9,7 +9,9 @@ const CODE_SECTION = 10;
 // Functions are similar when they share runs of this many bytes.
 const RUN_BYTES = 6;
 // A run in more functions than this says little, and takes long to count.
-const MOST_OWNERS = 300;
+const MOST_OWNERS = 5000;
+// Brotli also refers to earlier functions. Each counts this much as the one after it.
+const DECAY = 0.5;
 
 /** Returns the LEB128 number at `start`, and where it ends. @param {Buffer} bytes @param {number} start */
 function readNumber(bytes, start) {
@@ -46,7 +48,7 @@ function functionBodies(program) {
   });
 }
 
-/** Returns the rank of each function. Each is followed by the most similar one that is left. @param {Buffer[]} bodies */
+/** Returns the rank of each function. The next is the most similar to the latest ones. @param {Buffer[]} bodies */
 function ranksOf(bodies) {
   const owners = new Map();
   const runs = bodies.map((body, index) => {
@@ -61,10 +63,10 @@ function ranksOf(bodies) {
     return lists;
   });
   const ranks = new Int32Array(bodies.length).fill(-1);
-  const shared = new Int32Array(bodies.length);
+  const shared = new Float64Array(bodies.length);
   for (let rank = 0, last = 0; rank < bodies.length; rank++) {
     ranks[last] = rank;
-    shared.fill(0);
+    for (let other = 0; other < shared.length; other++) shared[other] *= DECAY;
     for (const list of runs[last]) if (list.length <= MOST_OWNERS) for (const other of list) shared[other]++;
     let [best, bestScore] = [0, -1];
     for (let step = 1; step < bodies.length; step++) {
