@@ -86,7 +86,7 @@ impl Gateway {
         request: WriteRequest,
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_with_leader(Need::Request(&request)).await?;
-        self.check_records_kept(&request.op)?;
+        self.check_token_keys_kept(&request.op)?;
         Ok(node.try_out(request).await?)
     }
 
@@ -99,7 +99,7 @@ impl Gateway {
         revisions: Option<RevisionList>,
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_for_write(Need::Request(&request)).await?;
-        self.check_records_kept(&request.op)?;
+        self.check_token_keys_kept(&request.op)?;
         request.caller = self.token_name().map(Arc::from);
         request.client = self.client_label(request.client);
         let mut splits = 0;
@@ -144,7 +144,7 @@ impl Gateway {
             ..WriteRequest::own(op)
         };
         self.check_changes()?;
-        self.check_records_kept(&request.op)?;
+        self.check_token_keys_kept(&request.op)?;
         Ok(CleanupWrite {
             node: self.node(Need::Request(&request))?,
             request,

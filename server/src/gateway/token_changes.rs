@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
-use conclave_shared::api::access::{Permission, RECORD_KEYS, RecordedClaims, TokenClaims};
+use conclave_shared::api::access::{
+    ADMIN_KEYS, Permission, RECORD_KEYS, REVOCATION_KEYS, RecordedClaims, SecurityMode, TokenClaims,
+};
 use conclave_shared::api::tokens::{CreateToken, TokenChanged, TokenKind, TokenList, TokenState};
 
 use super::token_list::{is_revoked, list_of};
@@ -12,8 +14,8 @@ use super::{Gateway, GatewayError, Need};
 use crate::node::{Node, ReadOptions, ServiceError, WriteRequest};
 use crate::runtime::clock;
 use crate::security::{
-    TokenKey, TokenRecord, check_limits, chosen_name, client_name, record_key, revocation_key,
-    revocation_keys,
+    TokenKey, TokenRecord, VerifiedToken, check_limits, chosen_name, client_name, record_key,
+    revocation_key, revocation_keys,
 };
 use crate::state::{
     Deletion, Effect, Key, KeyCondition, Lifetime, Op, Outcome, Put, Span, State, TxnCommand,
@@ -48,20 +50,39 @@ struct TokenChange<'a> {
     gateway: &'a Gateway,
     node: Arc<Node>,
     name: &'a str,
+    token: &'a VerifiedToken,
     caller: TokenClaims,
     state: State,
 }
 
 impl Gateway {
-    /// Refuses a write that names a record. The leader refuses the deletes of ranges.
-    pub(super) fn check_records_kept(&self, op: &Op) -> Result<(), ServiceError> {
-        if !self.shared.is_secured || !op.effects().any(changes_record) {
+    /// Refuses a write that names a record; the leader refuses the deletes of ranges. Also keeps a
+    /// log-in, or a recorded token that expires, from bringing back a revoked token that outlives it.
+    pub(super) fn check_token_keys_kept(&self, op: &Op) -> Result<(), GatewayError> {
+        let changes = |prefix| op.effects().any(|effect| changes_key_below(effect, prefix));
+        if !self.shared.is_secured || !changes(ADMIN_KEYS) {
             return Ok(());
         }
-        Err(ServiceError::InvalidArgument(format!(
-            "nothing was written: the keys below `{RECORD_KEYS}` are the records of tokens, which \
-             only conclave token and /api/tokens change; leave them out"
-        )))
+        if changes(RECORD_KEYS) {
+            return Err(GatewayError::Service(ServiceError::InvalidArgument(
+                format!(
+                    "nothing was written: the keys below `{RECORD_KEYS}` are the records of tokens, \
+                 which only conclave token and /api/tokens change; leave them out"
+                ),
+            )));
+        }
+        let is_temporary = self.token().is_some_and(|token| {
+            matches!(token.kind, TokenKind::Login | TokenKind::Recorded)
+                && token.with_claims(|it| it.expires.is_some())
+        });
+        let only_revokes = matches!(op, Op::Put { put, .. } if put.lifetime == Lifetime::Forever);
+        if is_temporary && changes(REVOCATION_KEYS) && !only_revokes {
+            return Err(GatewayError::Forbidden(format!(
+                "a token that expires can add a key below `{REVOCATION_KEYS}` only by a plain put, \
+                 and cannot end a revocation; use the secret"
+            )));
+        }
+        Ok(())
     }
 
     /// Records a token, and signs it with `key`. An open node has no key.
@@ -75,7 +96,11 @@ impl Gateway {
         let key = key.ok_or_else(needs_secured_node)?;
         chosen_name(name).map_err(invalid)?;
         let record = change.new_record(request)?;
-        check_name_free(&list_of(&change.node, &change.state).await, request)?;
+        let node = &change.node;
+        let (list, secured) =
+            tokio::join!(list_of(node, &change.state), check_no_open_member(node));
+        secured?;
+        check_name_free(&list, request)?;
         // A member of the previous release would go on accepting the offline tokens of the name.
         change.node.require_highest_format().await?;
 
@@ -111,7 +136,7 @@ impl Gateway {
     /// Ends all tokens and client certificates of a name.
     pub(crate) async fn revoke_token(&self, name: &str) -> Result<TokenChanged, TokenFailure> {
         let change = self.begin_token_change("revoke", name).await?;
-        change.write(Vec::new(), revocation(name)?).await
+        change.write(&[], revocation(name)?).await
     }
 
     /// Removes a record. The revocation keeps the offline tokens of the name refused.
@@ -126,7 +151,7 @@ impl Gateway {
             key,
             return_previous: false,
         });
-        change.write(Vec::new(), operations).await
+        change.write(&[], operations).await
     }
 
     async fn begin_token_change<'a>(
@@ -146,8 +171,11 @@ impl Gateway {
         self.set_audited(Some(format!("{verb} the token {name:?}")));
         node.check_not_diverged()?;
         let view = node.view(&ReadOptions::level(ReadLevel::Default)).await?;
+        // The node has caught up now, and may have learned that the caller was just demoted.
+        Self::recheck(token, &node.local_token_facts(&token.keys), Need::Admin)?;
         Ok(TokenChange {
             gateway: self,
+            token,
             name,
             caller: token.with_claims(TokenClaims::clone),
             state: view.value.state.clone(),
@@ -233,27 +261,30 @@ impl TokenChange<'_> {
 
     /// Writes the record, unless it has changed or its name was revoked since [`Self::state`].
     async fn store(&self, record: &TokenRecord) -> Result<TokenChanged, TokenFailure> {
-        let key = key_of(&record_key(self.name))?;
-        let unchanged = |key: Key| {
-            let mod_revision = self.state.get(&key).map(|it| it.mod_revision);
-            let condition = KeyCondition {
-                exists: Some(mod_revision.is_some()),
-                mod_revision,
-                value: None,
-            };
-            TxnCondition::Key { key, condition }
-        };
-        let revocation = key_of(&revocation_key(self.name))?;
-        let conditions = vec![unchanged(key.clone()), unchanged(revocation)];
-        self.write(conditions, vec![put(key, record.to_json())])
-            .await
+        let key = record_key(self.name);
+        let then = vec![put(key_of(&key)?, record.to_json())];
+        self.write(&[key, revocation_key(self.name)], then).await
     }
 
-    async fn write(
-        &self,
-        conditions: Vec<TxnCondition>,
-        then: Vec<TxnOp>,
-    ) -> Result<TokenChanged, TokenFailure> {
+    /// Returns the condition that a key is as in [`Self::state`].
+    fn unchanged(&self, key: &str) -> Result<TxnCondition, TokenFailure> {
+        let mod_revision = self.state.get(key).map(|it| it.mod_revision);
+        let condition = KeyCondition {
+            exists: Some(mod_revision.is_some()),
+            mod_revision,
+            value: None,
+        };
+        let key = key_of(key)?;
+        Ok(TxnCondition::Key { key, condition })
+    }
+
+    /// Applies `then`, unless one of the keys `read` or the caller's own access has changed.
+    async fn write(&self, read: &[String], then: Vec<TxnOp>) -> Result<TokenChanged, TokenFailure> {
+        let own = &self.token.keys;
+        let keys = read.iter().chain(&own.revocations).chain(&own.record);
+        let conditions = keys
+            .map(|key| self.unchanged(key))
+            .collect::<Result<_, _>>()?;
         let op = Op::Transaction(TxnCommand {
             conditions,
             then,
@@ -275,7 +306,7 @@ impl TokenChange<'_> {
                 members_behind: wait_for_members(&self.node, revision).await,
             }),
             Outcome::Transaction { .. } => Err(TokenFailure::NameTaken(format!(
-                "another request has changed `{}` at the same time; nothing was written",
+                "another request has just changed `{}` or your own token; nothing was written",
                 self.name
             ))),
             other => Err(ServiceError::Internal(format!("unexpected outcome {other:?}")).into()),
@@ -294,6 +325,22 @@ async fn wait_for_members(node: &Node, revision: u64) -> Vec<String> {
         }
         tokio::time::sleep(APPLIED_POLL).await;
     }
+}
+
+/// Anybody could rewrite a record through a member that has no secret yet.
+async fn check_no_open_member(node: &Node) -> Result<(), TokenFailure> {
+    let mut statuses = node.cluster().await.members.into_iter();
+    let open = statuses.find(|member| {
+        let status = member.status.as_ref();
+        status.is_some_and(|it| it.security == SecurityMode::Open)
+    });
+    open.map_or(Ok(()), |member| {
+        Err(invalid(format!(
+            "the member `{}` is still open, and would let anybody change a record; start it with \
+             -secret first",
+            member.address.node
+        )))
+    })
 }
 
 /// Refuses a name that belongs to a listed certificate, or to an offline token that would end unasked.
@@ -332,12 +379,10 @@ fn covers(own: &[Permission], others: &[Permission]) -> bool {
     others.iter().all(is_covered)
 }
 
-fn changes_record(effect: Effect<'_>) -> bool {
+fn changes_key_below(effect: Effect<'_>, prefix: &str) -> bool {
     match effect {
-        Effect::Put { key, .. } | Effect::Delete(Deletion::Key(key)) => {
-            key.starts_with(RECORD_KEYS)
-        }
-        Effect::Delete(Deletion::Span(span @ Span::Key(_))) => span.overlaps(RECORD_KEYS),
+        Effect::Put { key, .. } | Effect::Delete(Deletion::Key(key)) => key.starts_with(prefix),
+        Effect::Delete(Deletion::Span(span @ Span::Key(_))) => span.overlaps(prefix),
         _ => false,
     }
 }

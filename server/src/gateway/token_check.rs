@@ -139,6 +139,12 @@ impl Gateway {
 fn judge(token: &VerifiedToken, facts: &TokenFacts) -> Result<(), GatewayError> {
     let name = &token.claims.name;
     if facts.is_revoked {
+        // The name may have been freed and recorded anew in entries that this node lacks.
+        if let Some(link) = token.record.as_ref().filter(|_| token.lacks_record())
+            && let unknown @ Err(GatewayError::UnknownRecord(_)) = follow_record(name, link, facts)
+        {
+            return unknown;
+        }
         return Err(GatewayError::Revoked(name.clone()));
     }
     match &token.record {

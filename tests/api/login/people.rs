@@ -63,6 +63,15 @@ async fn a_code_needs_its_verifier_nonce_and_redirect_and_works_once() {
         ),
         (
             json!({"redirect_uri": "http://localhost:11900/callback"}),
+            400,
+            "begun for another host",
+        ),
+        (
+            json!({
+                "redirect_uri": "http://localhost:11900/callback",
+                // It ends with the SHA-256 of `kv.example`, the dashboard's host.
+                "verifier": "x~zbQGLan2J_zcRZsDNa6mHtL9XdNYLRNDLCJuR6abRS8",
+            }),
             401,
             "not accept the code",
         ),

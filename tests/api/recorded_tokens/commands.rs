@@ -186,6 +186,19 @@ async fn a_caller_that_expires_makes_no_access_that_outlives_it() {
 }
 
 #[tokio::test]
+async fn a_caller_that_expires_revokes_but_ends_no_revocation() {
+    let shell = TokenShell::single().await;
+    let visitor = shell.record("visitor admin --ttl 1h").await;
+    shell.run("token revoke old -token visitor", 0).await;
+    let path = "/api/keys/conclave/revoked/old";
+    let expiring = Request::put(path, "").header("Conclave-TTL", "1s");
+    for request in [Request::delete(path), expiring] {
+        let response = shell.node(0).send(&request.token(&visitor)).await;
+        response.expect_status(403);
+    }
+}
+
+#[tokio::test]
 async fn a_recorded_name_ends_its_offline_tokens_and_keeps_its_leases() {
     let shell = TokenShell::single().await;
     let offline = shell.offline("app write:app/").await;

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::cli::secret::trusted_certificates;
 use crate::cli::tool::{Status, ToolError};
+use crate::login::host_mark;
 use crate::runtime::clock;
 
 const ROUTE: &str = "/api/login";
@@ -30,6 +31,12 @@ impl LoginClient {
         let builder = builder.certificates(trusted_certificates(cacert)?);
         let nodes = builder.timeout(timeout).build()?;
         Ok(Self { nodes, timeout })
+    }
+
+    /// Returns the end of a person's verifier, which keeps a node from using the proof elsewhere.
+    pub(super) fn host_mark(&self) -> String {
+        let first = self.nodes.addresses().into_iter().next();
+        first.as_deref().and_then(host_mark).unwrap_or_default()
     }
 
     /// Returns the time for an attempt that can be repeated. A silent server leaves time for another.

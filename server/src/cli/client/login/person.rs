@@ -20,7 +20,7 @@ pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError
                     or log in with --jwt or --github";
         ToolError::new(Status::Denied, text)
     })?;
-    let (state, verifier) = (random_text(), random_text());
+    let (state, verifier) = (random_text(), random_text() + &client.host_mark());
     let url = authorization_url(&provider, &state, &verifier)?;
     let receiver = CodeReceiver::start(&state).await;
     say(&format!(
