@@ -163,6 +163,7 @@ pub(crate) mod tests {
             behind: false,
             certificate_error: None,
             certificate: None,
+            login: None,
             format: None,
             highest_format: None,
             leases: 0,
