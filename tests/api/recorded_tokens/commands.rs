@@ -190,8 +190,12 @@ async fn a_caller_that_expires_revokes_but_ends_no_revocation() {
     let shell = TokenShell::single().await;
     let visitor = shell.record("visitor admin --ttl 1h").await;
     shell.run("token revoke old -token visitor", 0).await;
+    let login = "token revoke ada--abcdefgh234567ab -token visitor";
+    shell.says(login, 0, "every member refuses it").await;
+    let hash = "/api/keys/conclave/revoked/--abcdefgh234567ab";
+    shell.node(0).get(hash).await.expect_status(200);
     let path = "/api/keys/conclave/revoked/old";
-    let expiring = Request::put(path, "").header("Conclave-TTL", "1s");
+    let expiring = Request::put(&format!("{path}?ttl=1s"), "");
     for request in [Request::delete(path), expiring] {
         let response = shell.node(0).send(&request.token(&visitor)).await;
         response.expect_status(403);

@@ -39,7 +39,7 @@ Examples:
   conclave token list --can write:jobs/
   conclave token revoke jobs -at n0:11000 -secret node0/secret
   conclave token create rescue admin -ttl 1h -secret node0/secret > token
-  conclave token create k8s write:/registry/ write:compact_rev_key -secret secret -certificate k8s.pem
+  conclave token create patroni write:/service/ -secret node0/secret -certificate patroni.pem
 
 Exit codes: 0 done, 1 the name is taken, revoked or not recorded, 64 invalid command line,
 65 a file is damaged, 66 no such file, 69 no node or no leader, or revoke has failed,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_client::Conclave;
 use conclave_shared::api::login::hash_revocation_key;
-use conclave_shared::api::tokens::{TokenList, TokenState};
+use conclave_shared::api::tokens::{TokenChanged, TokenList, TokenState};
 use conclave_shared::{ClusterStatus, MemberStatus};
 use serde_json::json;
 
@@ -33,14 +33,10 @@ pub(super) async fn revoke(flags: &RevokeFlags, say: fn(&str)) -> Result<Report,
             "warning: this revokes only client certificates: {reason}"
         ));
     }
-    let revision = write_keys(&client, name).await.map_err(|reason| {
+    let outcome = write_revocation(&client, name).await.map_err(|reason| {
         let text = format!("cannot revoke `{name}`: {reason}");
         ToolError::new(Status::Unavailable, text)
     })?;
-    let outcome = match wait_for_members(&client, revision).await {
-        Ok(behind) => refusal_outcome(&behind),
-        Err(reason) => format!("the members could not be checked: {reason}"),
-    };
     let mut lines = vec![format!("revoked the name `{name}`; {outcome}")];
 
     // Only a list from after the revocation has all tokens that the name has created.
@@ -57,18 +53,23 @@ pub(super) async fn revoke(flags: &RevokeFlags, say: fn(&str)) -> Result<Report,
     Ok(Report::new(lines.join("\n")))
 }
 
-/// Writes the keys that revoke a name, and returns their revision. One transaction has both keys of
-/// a log-in, because the first key may end the caller's own token.
-async fn write_keys(client: &Conclave, name: &str) -> conclave_client::Result<u64> {
+/// Revokes a name, and says which members refuse it now.
+async fn write_revocation(client: &Conclave, name: &str) -> conclave_client::Result<String> {
+    // A log-in also needs the key of its hash. The route writes both keys at once, which matters
+    // if the first one ends the caller's own token.
+    if token_name(name).is_ok() && hash_revocation_key(name).is_some() {
+        let request = client.request("POST", &format!("/api/tokens/{name}/revoke"));
+        let changed: TokenChanged = request.send().await?.json()?;
+        return Ok(refusal_outcome(&changed.members_behind));
+    }
+    // A plain put also works on a node of the previous release, and for the common name root.
     let value = json!({"revoked_ms": clock::wall_ms()}).to_string();
-    let put =
-        |key| json!({"op": "put", "key": key, "value": value, "content_type": "application/json"});
-    // Without the key of the hash, a person could log in again with another email address.
-    let keys = hash_revocation_key(name)
-        .into_iter()
-        .chain([revocation_key(name)]);
-    let transaction = json!({"then": Vec::from_iter(keys.map(put))}).to_string();
-    Ok(client.transaction(transaction).send().await?.revision)
+    let put = client.put(&revocation_key(name), value);
+    let written = put.content_type("application/json").send().await?;
+    Ok(match wait_for_members(client, written.revision).await {
+        Ok(behind) => refusal_outcome(&behind),
+        Err(reason) => format!("the members could not be checked: {reason}"),
+    })
 }
 
 /// Says which members still accept a name that has been revoked.
