@@ -33,7 +33,7 @@ still need --cacert.
 
 Examples:
   conclave login --addr https://kv.example.com
-  conclave login --github conclave-prod                                    (GitHub Actions)
+  conclave login --github conclave-prod-ci                                 (GitHub Actions)
   echo \"$ID_TOKEN\" | conclave login --jwt -                                (GitLab CI)
   conclave login --jwt /run/identity/token --out /run/conclave/token --keep  (Kubernetes)
 
