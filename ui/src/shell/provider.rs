@@ -127,11 +127,11 @@ pub(super) fn renewal_notice() -> AnyView {
     };
     let notice = move || {
         view! {
-            <div class="notice" data-testid="login-expiry">
+            <section class="notice" data-testid="login-expiry" aria-label="End of the log-in">
                 <Icon name="clock" />
                 <Line text />
                 {link("Renew", "login-renew", "", "_blank", login_path())}
-            </div>
+            </section>
         }
         .into_any()
     };

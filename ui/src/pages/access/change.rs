@@ -132,7 +132,7 @@ impl TokenForm {
         after(0, || _ = focus("dialog [data-testid=copy]"));
         view! {
             <h2>"Copy the new token"</h2>
-            <Line text=format!("The token of {} is shown only now. If it is lost, replace it.", self.name.get()) />
+            <Line text=format!("The token “{}” is shown only now. If it is lost, replace it.", self.name.get()) />
             <div class="command">
                 <code><Span testid="token-text" text=move || unless_hidden(self.token.get()) /></code>
                 <CopyButton text=self.token />
