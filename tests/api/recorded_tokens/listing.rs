@@ -8,10 +8,11 @@ use conclave_tests::tools::text;
 
 use super::row;
 
-/// Returns the sorted names in the output of a command.
+/// Returns the sorted names in the output of a command, without the harness's own token.
 async fn names(shell: &TokenShell, line: &str) -> String {
     let table = shell.run(line, 0).await.stdout;
     let mut names = Vec::from_iter(table.lines().filter_map(|row| row.split('\t').next()));
+    names.retain(|name| *name != "harness");
     names.sort_unstable();
     names.join(" ")
 }

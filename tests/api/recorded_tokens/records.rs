@@ -1,7 +1,5 @@
 //! Only `/api/tokens` changes a record, although a record is a key.
 
-use std::fs;
-
 use conclave_tests::Request;
 use conclave_tests::api::tokens::TokenShell;
 use conclave_tests::api::tokens::Verdict::{Allowed, Forbidden};
@@ -127,6 +125,8 @@ async fn no_undo_import_or_plan_changes_a_record() {
         .says(&format!("cp other {KEY}"), 64, "conclave/")
         .await;
 
+    shell.says("del --prefix c --in-parts", 64, KEY).await;
+
     shell.run("put other 2", 0).await;
     let imported = shell.run("import export", 0).await;
     assert_eq!(imported.stdout, "1\n");
@@ -145,19 +145,6 @@ async fn no_undo_import_or_plan_changes_a_record() {
         shell.node(0).post("/api/rollback", &plan.to_string()).await;
     }
     assert_eq!(shell.node(0).get("/api/keys/other").await.text(), "1");
-    narrowed.assert_unchanged().await;
-}
-
-#[tokio::test]
-async fn a_delete_in_parts_skips_the_records() {
-    let narrowed = NarrowedToken::start().await;
-    let shell = &narrowed.shell;
-    let line = |number| format!("{}\n", json!({"key": format!("c{number}"), "value": "1"}));
-    let keys: String = (0..10_001).map(line).collect();
-    fs::write(shell.served.cluster.folder().join("many"), keys).unwrap();
-    shell.run("import many --from conclave", 0).await;
-    let deleted = shell.run("del --prefix c --in-parts", 0).await;
-    assert_eq!(deleted.stdout, "10001\n");
     narrowed.assert_unchanged().await;
 }
 
