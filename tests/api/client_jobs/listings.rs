@@ -25,7 +25,7 @@ async fn write_all(client: &Conclave, value: u32) -> u64 {
 
 async fn start() -> (Cluster, RefusingProxy, Conclave) {
     let cluster = Cluster::single().await;
-    let proxy = RefusingProxy::start(&cluster[0]).await;
+    let proxy = RefusingProxy::start_hiding(&cluster[0]).await;
     let client = Conclave::new(&proxy.address).expect("an address");
     write_all(&client, 0).await;
     (cluster, proxy, client)

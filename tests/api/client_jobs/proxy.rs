@@ -43,15 +43,26 @@ pub(super) struct RefusingProxy {
     pub(super) address: String,
     /// Refusals wait while this is locked.
     pub(super) refusal_gate: Arc<AsyncMutex<()>>,
+    hides_node: bool,
     state: Arc<Mutex<ProxyState>>,
 }
 
 impl RefusingProxy {
     pub(super) async fn start(node: &TestNode) -> Self {
+        Self::listen(node, false).await
+    }
+
+    /// Starts a proxy whose clients do not learn the node's own address, and so stay after a failure.
+    pub(super) async fn start_hiding(node: &TestNode) -> Self {
+        Self::listen(node, true).await
+    }
+
+    async fn listen(node: &TestNode, hides_node: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let proxy = Self {
             address: listener.local_addr().expect("a bound port").to_string(),
             refusal_gate: Arc::default(),
+            hides_node,
             state: Arc::default(),
         };
         let (serving, node) = (proxy.clone(), node.http_address());
@@ -111,7 +122,7 @@ impl RefusingProxy {
     }
 
     /// Serves one request.
-    async fn serve(self, client: TcpStream, node: String) -> io::Result<()> {
+    async fn serve(self, client: TcpStream, address: String) -> io::Result<()> {
         let (mut client, mut first, mut headers) =
             (BufReader::new(client), String::new(), String::new());
         client.read_line(&mut first).await?;
@@ -138,16 +149,22 @@ impl RefusingProxy {
             let response = format!("HTTP/1.1 {status} No\r\nconnection: close\r\n\r\n{body}");
             return client.write_all(response.as_bytes()).await;
         }
-        let mut node = TcpStream::connect(node).await?;
+        let mut node = TcpStream::connect(&address).await?;
         if matches!(cut, Some(StreamCut::Hidden)) {
             first = first.replace("HTTP/1.1", "HTTP/1.0");
         }
         let head = format!("{first}connection: close\r\n{headers}");
         node.write_all(&[head.as_bytes(), &body].concat()).await?;
+        let mut response = String::new();
+        if self.hides_node && first.starts_with("GET /api/status") {
+            node.read_to_string(&mut response).await?;
+            // Spaces are no address, and keep the body's length.
+            let hidden = response.replace(&address, &" ".repeat(address.len()));
+            return client.write_all(hidden.as_bytes()).await;
+        }
         let Some(cut) = cut else {
             return tokio::io::copy(&mut node, &mut client).await.map(drop);
         };
-        let mut response = String::new();
         node.read_to_string(&mut response).await?;
         let last_line = response.rfind("\n{").expect("a listing with keys") + 1;
         let length = match cut {
