@@ -1,5 +1,6 @@
 """Finds a node that answers, without waiting for one that is silent."""
 
+import logging
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -11,6 +12,7 @@ from ._jobs import Job
 
 _HEAD_START = 0.15
 _STOP_CHECK = 0.05  # `Job.stop` cannot end a wait for the queue.
+_log = logging.getLogger("conclave_client")
 
 
 def first_to_answer(nodes: Sequence[Node], ask: Callable[[Node, Job], None], seconds: float, job: Job) -> Node:
@@ -46,6 +48,9 @@ def first_to_answer(nodes: Sequence[Node], ask: Callable[[Node, Job], None], sec
             with suppress(Empty):
                 node, failure = results.get(timeout=min(next_start - now, deadline - now, _STOP_CHECK))
                 if failure is None:
+                    for position, other in enumerate(nodes):
+                        if other in failures or position < nodes.index(node):
+                            _log.info("%s: %s", other.url, failures.get(other, "no answer in time"))
                     return node
                 failures[node] = failure
                 if len(questions) < len(nodes):
