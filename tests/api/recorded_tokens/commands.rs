@@ -1,7 +1,7 @@
 //! The life of a token, and who may change one.
 
 use conclave_tests::api::tokens::TokenShell;
-use conclave_tests::api::tokens::Verdict::{Allowed, Forbidden, Unauthenticated};
+use conclave_tests::api::tokens::WriteVerdict::{Allowed, Forbidden, Unauthenticated};
 use conclave_tests::api::watch::SOON;
 use conclave_tests::http::assert_problem;
 use conclave_tests::tools::run;

@@ -2,7 +2,7 @@
 
 use conclave_tests::Request;
 use conclave_tests::api::tokens::TokenShell;
-use conclave_tests::api::tokens::Verdict::{Allowed, Forbidden};
+use conclave_tests::api::tokens::WriteVerdict::{Allowed, Forbidden};
 use conclave_tests::etcd::json::encode;
 use conclave_tests::http::assert_problem;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::fs;
 
 use conclave_tests::Cluster;
 use conclave_tests::api::tokens::TokenShell;
-use conclave_tests::api::tokens::Verdict::{Allowed, Unauthenticated};
+use conclave_tests::api::tokens::WriteVerdict::{Allowed, Unauthenticated};
 use conclave_tests::tools::{run, text};
 
 use super::row;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use conclave_tests::api::tokens::TokenShell;
-use conclave_tests::api::tokens::Verdict::{Allowed, Forbidden, Unauthenticated};
+use conclave_tests::api::tokens::WriteVerdict::{Allowed, Forbidden, Unauthenticated};
 use conclave_tests::api::watch::{changes, is_change, open};
 use conclave_tests::etcd::JsonStream;
 use conclave_tests::etcd::json::encode;

@@ -13,7 +13,7 @@ use crate::{Cluster, Request, TestNode};
 
 /// What a node does with a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum WriteVerdict {
     Allowed,
     /// The token is valid, but lacks the permission.
     Forbidden,
@@ -110,16 +110,16 @@ impl TokenShell {
     }
 
     /// Writes a key through both ports of a node, which must agree on the verdict.
-    pub async fn write(&self, node: usize, token: &str, key: &str) -> Verdict {
+    pub async fn write(&self, node: usize, token: &str, key: &str) -> WriteVerdict {
         let put = Request::put(&format!("/api/keys/{key}"), "").token(token);
         let pair = json!({"key": encode(key.as_bytes())});
         let mut client = self.etcd(node, token);
         let (native, etcd) = tokio::join!(self.node(node).send(&put), client.send("kv/put", &pair));
         match (native.status, etcd.json()["code"].as_u64()) {
-            (200 | 201, None) => Verdict::Allowed,
-            (403, Some(7)) => Verdict::Forbidden,
-            (401, Some(16)) => Verdict::Unauthenticated,
-            (503, Some(14)) => Verdict::Unavailable,
+            (200 | 201, None) => WriteVerdict::Allowed,
+            (403, Some(7)) => WriteVerdict::Forbidden,
+            (401, Some(16)) => WriteVerdict::Unauthenticated,
+            (503, Some(14)) => WriteVerdict::Unavailable,
             _ => panic!("the ports of node {node} disagree on `{key}`: {native:?}, {etcd:?}"),
         }
     }

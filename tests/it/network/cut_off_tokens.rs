@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_tests::api::tokens::TokenShell;
-use conclave_tests::api::tokens::Verdict::{Allowed, Forbidden, Unauthenticated, Unavailable};
+use conclave_tests::api::tokens::WriteVerdict::{Allowed, Forbidden, Unauthenticated, Unavailable};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::{Cluster, Request, wait_for};
 
