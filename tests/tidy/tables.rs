@@ -8,6 +8,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // The calls of the operating system, which any module may use.
     ("platform", &[]),
     ("security", &["util"]),
+    // A token's record is a key in the state of one cluster.
+    ("security/record", &["raft", "state"]),
     // Only records metrics, so any module may use it.
     ("metrics", &["runtime"]),
     // The runtime abstraction for the modules that also run in the simulation.
@@ -31,6 +33,11 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "formation",
             "util",
         ],
+    ),
+    // A restore suspends the recorded tokens.
+    (
+        "storage/offline",
+        &["raft", "state", "runtime", "metrics", "events", "security"],
     ),
     ("multi", &["state", "storage", "runtime", "util", "metrics"]),
     (
@@ -72,18 +79,22 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     (
         "gateway",
         &[
-            "node", "events", "state", "runtime", "multi", "security", "util",
+            "node", "events", "state", "runtime", "multi", "security", "util", "login",
         ],
     ),
     (
+        "gateway/token_list",
+        &["metrics", "node", "runtime", "security", "state"],
+    ),
+    (
         "serving",
-        &["gateway", "runtime", "metrics", "security", "util"],
+        &["gateway", "runtime", "metrics", "security", "util", "login"],
     ),
     (
         "http",
         &[
             "serving", "gateway", "node", "events", "state", "runtime", "metrics", "multi",
-            "security", "util",
+            "security", "util", "login",
         ],
     ),
     (
@@ -96,6 +107,10 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("etcd/source", &["state", "runtime", "security", "util"]),
     ("outbound", &["runtime", "security"]),
     ("bucket", &["runtime", "outbound"]),
+    (
+        "login",
+        &["metrics", "outbound", "runtime", "security", "util"],
+    ),
     ("config", &["raft", "state", "util", "storage", "security"]),
     ("config/backups", &["bucket"]),
     ("backup", &["config", "node", "multi", "storage", "runtime"]),
@@ -122,8 +137,13 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         "cli/client/login/machine",
         &["outbound", "runtime", "security"],
     ),
+    (
+        "cli/client/login/exchange",
+        &["login", "runtime", "security"],
+    ),
+    ("cli/login_rules", &["login", "runtime", "security", "util"]),
     ("cli/client/demo/relay", &["network"]),
-    ("fuzzing", &["etcd", "http", "network", "storage"]),
+    ("fuzzing", &["etcd", "http", "login", "network", "storage"]),
     (
         "running",
         &[
@@ -181,6 +201,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "etcd",
     "outbound",
     "bucket",
+    "login",
     "config",
     "backup",
     "running",
@@ -210,7 +231,10 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("tokio_rustls", &["security"]),
     ("subtle", &["security"]),
     // `events` has a module of its own with this name.
-    ("ring", &["security", "etcd/websocket", "events"]),
+    (
+        "ring",
+        &["security", "etcd/websocket", "events", "login/signatures"],
+    ),
     ("mdns_sd", &["discovery"]),
     (
         "openraft",
@@ -229,7 +253,10 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("sled", &["history"]),
     ("jiff", &["http", "backup"]),
     ("clap", &["config", "cli"]),
-    ("toml", &["config", "cli/client/source"]),
+    (
+        "toml",
+        &["config", "cli/client/source", "login/file", "login/rule"],
+    ),
     ("tracing_subscriber", &["app/logging"]),
     ("tracing_appender", &["app/logging"]),
     (

@@ -7,9 +7,9 @@ use conclave_shared::api::login::{LoginGrant, LoginOffer};
 use super::Gateway;
 use crate::login::{Entitlement, Login, LoginError, LoginProof};
 use crate::node::ServiceError;
-use crate::node::read::token_keys::TokenKeys;
 use crate::runtime::clock;
 use crate::security::{TokenKey, revocation_keys};
+use crate::util::token_keys::TokenKeys;
 
 /// Why a caller gets no token.
 #[derive(Debug, thiserror::Error)]

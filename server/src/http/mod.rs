@@ -5,6 +5,7 @@
 //! the gateway.
 
 mod access;
+mod access_routes;
 mod api;
 mod compat;
 mod connection;

@@ -6,15 +6,16 @@
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Backup, Counter, History, Key, Lease, Listing, Lock, Login, Members, Multi, Quota, Read,
-    RecordedToken, Snapshot, Stream, Token, Transaction, Write,
+    Backup, Counter, History, Key, Lease, Listing, Lock, Members, Multi, Quota, Read, Snapshot,
+    Stream, Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, folders, history, keys, lease, listing, lock, login, metrics, multi,
-    quotas, requests, timeline, tokens, txn,
+    cluster, compat, events, folders, history, keys, lease, listing, lock, metrics, multi, quotas,
+    requests, timeline, txn,
 };
 use serde_json::Value;
 
+use super::access_routes::{login_routes, token_routes};
 use super::compat::routes::{compatibility_routes, yzma_routes};
 use super::routing::{
     Media, Needs, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
@@ -360,50 +361,6 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())
             .errors(&[Snapshot]),
-    ]
-}
-
-fn token_routes() -> Vec<RouteRow> {
-    vec![
-        get("/api/whoami", api::tokens::whoami)
-            .about(Other, Needs::Status, "Show the caller's own access")
-            .returns(200, json::<tokens::OwnAccess>()),
-        get("/api/tokens", api::tokens::list)
-            .about(Other, Needs::Admin, "List who has access")
-            .returns(200, json::<tokens::TokenList>())
-            .errors(&[Read]),
-        post("/api/tokens", api::tokens::create)
-            .about(Other, Needs::Admin, "Record a token, or replace one")
-            .body(json::<tokens::CreateToken>())
-            .returns(201, json::<tokens::TokenChanged>())
-            .errors(&[Read, Write, RecordedToken]),
-        put("/api/tokens/{name}", api::tokens::set)
-            .about(Other, Needs::Admin, "Change the permissions of a token")
-            .body(json::<tokens::SetPermissions>())
-            .returns(200, json::<tokens::TokenChanged>())
-            .errors(&[Read, Write, RecordedToken]),
-        delete("/api/tokens/{name}", api::tokens::delete)
-            .about(Other, Needs::Admin, "Delete a token, and revoke its name")
-            .returns(200, json::<tokens::TokenChanged>())
-            .errors(&[Read, Write, RecordedToken]),
-        post("/api/tokens/{name}/revoke", api::tokens::revoke)
-            .about(Other, Needs::Admin, "Revoke all tokens of a name")
-            .returns(200, json::<tokens::TokenChanged>())
-            .errors(&[Read, Write]),
-    ]
-}
-
-fn login_routes() -> Vec<RouteRow> {
-    vec![
-        get("/api/login", api::login::offer)
-            .about(Other, Needs::Nothing, "Show how people log in")
-            .returns(200, json::<login::LoginOffer>())
-            .errors(&[Login, Token]),
-        post("/api/login", api::login::log_in)
-            .about(Other, Needs::Nothing, "Log in by an identity provider")
-            .body(json::<login::LoginRequest>())
-            .returns(200, json::<login::LoginGrant>())
-            .errors(&[Login, Token, Write]),
     ]
 }
 

@@ -15,7 +15,7 @@ use ring::hmac;
 use subtle::ConstantTimeEq as _;
 
 use super::record::{RecordLink, record_key};
-use crate::node::read::token_keys::TokenKeys;
+use crate::util::token_keys::TokenKeys;
 
 const MALFORMED: &str =
     "the token is invalid: it is incomplete, or was not made by conclave token create";

@@ -11,5 +11,6 @@ pub(crate) mod shell;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod text;
+pub mod token_keys;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod units;

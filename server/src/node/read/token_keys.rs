@@ -10,6 +10,7 @@ use crate::node::{Answer, LEADER_PAUSE, Node, ReadOptions, ServiceError};
 use crate::raft::ClusterId;
 use crate::runtime::{self, clock};
 use crate::state::{Key, Record};
+use crate::util::token_keys::TokenKeys;
 
 /// A node whose state may be older than this asks the leader about a token.
 const MAX_STALE: Duration = Duration::from_secs(2);
@@ -17,15 +18,6 @@ const MAX_STALE: Duration = Duration::from_secs(2);
 const LEADER_ANSWER: Duration = Duration::from_secs(1);
 /// How long after the node's start such a request waits for the first heartbeat.
 const FIRST_CONTACT: Duration = Duration::from_secs(3);
-
-/// The keys that concern one token.
-#[derive(Debug, Default)]
-pub struct TokenKeys {
-    /// Each of these revokes the token while it exists.
-    pub revocations: Vec<String>,
-    /// The record of the token's name; `None` if no record can concern the token.
-    pub record: Option<String>,
-}
 
 /// What one state has under some [`TokenKeys`].
 #[derive(Debug)]
