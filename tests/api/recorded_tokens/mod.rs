@@ -2,6 +2,7 @@
 //! hears no leader.
 
 mod commands;
+mod limits;
 mod listing;
 mod records;
 mod saved_data;
