@@ -13,6 +13,9 @@ use super::exchange::LoginClient;
 use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError};
 
+/// The parameters that decide which verifier redeems the code.
+const PROOF_PARAMETERS: [&str; 4] = ["code_challenge", "nonce", "request", "request_uri"];
+
 pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError> {
     let offer = client.repeat(async || client.offer().await).await?;
     let provider = offer.people.ok_or_else(|| {
@@ -54,6 +57,13 @@ fn authorization_url(
         let text = "the provider's authorization endpoint is not an https:// address";
         ToolError::new(Status::Data, text)
     })?;
+    // A provider may prefer the first of two values. The node could then use the code elsewhere.
+    for (name, _) in url.query_pairs() {
+        if PROOF_PARAMETERS.contains(&&*name) {
+            let text = format!("the provider's authorization endpoint must not set `{name}`");
+            return Err(ToolError::new(Status::Data, text));
+        }
+    }
     url.query_pairs_mut()
         .append_pair("response_type", "code")
         .append_pair("client_id", &provider.client_id)
@@ -91,5 +101,6 @@ mod tests {
         );
         assert!(!query.contains("the-verifier"), "{url}");
         assert!(url_at("http://id.example.com/auth").is_err());
+        assert!(url_at("https://id.example.com/auth?p=1&nonce=chosen").is_err());
     }
 }
