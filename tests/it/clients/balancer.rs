@@ -27,7 +27,8 @@ pub(super) struct BalancerState {
     pub(super) changes: Option<Arc<Notify>>,
     /// Refuses the first page of a pinned listing, as a node does that has trimmed its history.
     pub(super) trims_once: bool,
-    /// Ends each NDJSON listing after its head, so that the client needs pages.
+    /// Ends each NDJSON listing after its head, so that the client needs pages. Also hides the nodes'
+    /// own addresses, to which a client would then turn.
     pub(super) cuts_streams: bool,
     pub(super) pages: Vec<BalancedPage>,
     turn: usize,
@@ -135,6 +136,7 @@ impl RequestBalancer {
 
         let wants_lines = |line: &String| header(line, "accept") == Some("application/x-ndjson");
         let is_cut = self.state().cuts_streams && head.iter().any(wants_lines);
+        let hides_nodes = self.state().cuts_streams && head[0].starts_with("GET /api/status");
         let address = self.next_node();
         let mut node = BufReader::new(connect(&address).await?);
         let (head, login) = (forwarded(head), authorization(&address));
@@ -147,6 +149,14 @@ impl RequestBalancer {
         client.write_all(head.as_bytes()).await?;
         if is_cut {
             return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        if hides_nodes {
+            let mut status = String::new();
+            node.read_to_string(&mut status).await?;
+            // Spaces are no address, and keep the body's length.
+            let hide = |text: String, it: &String| text.replace(it, &" ".repeat(it.len()));
+            let hidden = self.state().nodes.iter().fold(status, hide);
+            return client.write_all(hidden.as_bytes()).await;
         }
         copy(&mut node, client).await.map(drop)
     }
