@@ -49,8 +49,7 @@ Node:
 
 Maintenance commands:
   config, doctor            print a node's effective configuration; check it and this machine
-  backup, restore           save the state in a file; create a cluster from it
-  recover                   create a cluster from the data directory of a dead member
+  backup, restore, recover  save the state; create a cluster from it, or from a dead member's data
   reset                     let a stopped node join as a new member; delete its old files
   quota, erase-history      limit the space of a prefix; erase the earlier versions of all keys
   secret, token             create the cluster's secret; create, list, change or revoke tokens
