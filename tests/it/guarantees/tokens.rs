@@ -61,6 +61,13 @@ async fn streams_and_held_locks_end_with_their_token() {
     );
 }
 
+/// Revokes a name, and returns the report's first line. A note on an unused name may follow it.
+fn revoke(name: &str, address: &str) -> String {
+    let secret = secret_at(address).expect("a secured node");
+    let report = secret.token(&format!("revoke {name} -at {address}"));
+    report.lines().next().unwrap_or_default().to_owned()
+}
+
 #[tokio::test]
 async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
     let cluster = Cluster::builder().links().secured().start().await;
@@ -74,7 +81,7 @@ async fn a_member_that_missed_the_revocation_forwards_nothing_for_the_token() {
         .put("/api/keys/large", &"x".repeat(200_000))
         .await
         .expect_status(201);
-    let report = secret.token(&format!("revoke leaked -at {address}"));
+    let report = revoke("leaked", &address);
     assert!(
         report.ends_with(&format!("until they catch up: {}", cluster[behind].name())),
         "{report}"
@@ -124,11 +131,7 @@ async fn a_member_that_was_down_during_the_revocation_refuses_the_token_from_its
     let secret = secret_at(&address).unwrap();
     let request = Request::put("/api/multi/keys/a", "").token(&secret.token("create gone admin"));
     cluster[down].kill();
-    assert!(
-        secret
-            .token(&format!("revoke gone -at {address}"))
-            .ends_with(cluster[down].name())
-    );
+    assert!(revoke("gone", &address).ends_with(cluster[down].name()));
     cluster[down].spawn();
     assert_eq!(status_once_started(&cluster[down], request).await, 401);
 }
@@ -140,11 +143,7 @@ async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quor
     cluster[0].start().await;
     let secret = secret_at(&first).unwrap();
     let revoked = |name| {
-        assert!(
-            secret
-                .token(&format!("revoke {name} -at {first}"))
-                .ends_with("refuses it now")
-        );
+        assert!(revoke(name, &first).ends_with("refuses it now"));
         secret.token(&format!("create {name} admin"))
     };
     let early = revoked("early");

@@ -12,8 +12,9 @@ use tokio::process::Command;
 #[tokio::test]
 async fn an_export_that_fails_between_two_pages_is_no_source() {
     let mut cluster = Cluster::single().await;
-    // As JSON, these values exceed the 32 MiB that `export` reads before it prints.
-    for number in 0..6 {
+    // As JSON, six values exceed the 32 MiB that `export` reads before it prints. The others do not
+    // fit in the buffers of the listing's connection.
+    for number in 0..16 {
         let (target, value) = (format!("/api/keys/app/{number}"), "\u{1}".repeat(1 << 20));
         cluster[0].put(&target, &value).await.expect_status(201);
     }

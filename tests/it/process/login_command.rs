@@ -31,10 +31,14 @@ impl JobMachine {
         let job = provider.claims(github_job(json!({})));
         provider.script().job = job;
         let cluster = cluster_with_rules(&provider, rules, 1).await;
-        let home = TempDir::new().unwrap();
-        let secret = text(&secret_at(&cluster[0].http_address()).unwrap().file);
+        let home = TempDir::new().expect("a folder");
+        let secret = text(
+            &secret_at(&cluster[0].http_address())
+                .expect("a secret")
+                .file,
+        );
         let authority = run(home.path(), &["secret", "certificate", &secret], 0).await;
-        fs::write(home.path().join("ca.pem"), authority.stdout).unwrap();
+        fs::write(home.path().join("ca.pem"), authority.stdout).expect("a file");
         Self {
             provider,
             cluster,
@@ -78,8 +82,8 @@ impl JobMachine {
 /// Checks the exit code, and returns standard output followed by standard error.
 async fn output_of(command: &mut Command, code: i32) -> String {
     let output = timeout(DONE_WITHIN, command.output()).await;
-    let output = output.expect("an exit").unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let output = output.expect("an exit").expect("a start");
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
     assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
     text
 }
