@@ -47,8 +47,8 @@ eventually test -s pid
 conclave lock job -- touch ran & waiter=$!
 is_queued() { [ "$(conclave locks job | cut -f 5)" = "$1" ]; }
 eventually is_queued 1
-kill $waiter; ends 143 $waiter; is_queued 0
-kill $holder; ends 143 $holder; is_gone "$(<pid)"
+kill $waiter; ends 143 $waiter; is_queued 0 || fail "a cancelled waiter has kept its place"
+kill $holder; ends 143 $holder; is_gone "$(<pid)" || fail "a child has outlived its lock"
 [ ! -e ran ] || fail "a cancelled waiter ran its command"
 prints '' conclave locks job
 
