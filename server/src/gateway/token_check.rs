@@ -106,7 +106,7 @@ impl Gateway {
         }
     }
 
-    /// As [`Self::check_running_call`], but a single watch or lock goes on while its own permission lasts.
+    /// Checks that a watch or lock stream may stay open: its token is valid, and still allows it.
     pub(crate) fn check_running_stream(&self) -> Result<(), GatewayError> {
         let checked = self.check_running_call();
         let (Err(GatewayError::Narrowed(_)), Some(caller), Some(token)) =

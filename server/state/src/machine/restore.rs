@@ -40,7 +40,7 @@ impl State {
         self.keys.insert(key, record);
     }
 
-    /// Replaces a restored record, before the state is that of any cluster.
+    /// Replaces the record of a key during a restore. A running node must not call this.
     pub fn amend_key(&mut self, key: &Key, record: Arc<Record>) {
         self.keys.remove(key);
         self.keys.insert(key, record);
