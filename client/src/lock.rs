@@ -6,6 +6,7 @@ use std::time::Duration;
 use conclave_shared::{AcquireLock, LockGrant, LockProblem, limits};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::cluster::LONGEST;
@@ -144,10 +145,19 @@ impl Acquire {
         cancelled: impl Future<Output = ()>,
     ) -> Result<Option<Held>> {
         let mut session = Session::new(self.cluster.clone(), self.name.clone());
-        let granted = tokio::select! {
-            granted = self.queue(&mut session) => granted.map(Some),
-            () = cancelled => Ok(None),
+        let (first_request, limit) = (Mutex::new(()), patience(self.ttl));
+        let mut is_cancelled = false;
+        let may_leave = async {
+            cancelled.await;
+            is_cancelled = true;
+            // Only the first response names the session, without which the queue cannot be left.
+            drop(tokio::time::timeout(limit, first_request.lock()).await);
         };
+        let granted = tokio::select! {
+            granted = self.queue(&mut session, &first_request) => granted.map(Some),
+            () = may_leave => Ok(None),
+        };
+        let granted = if is_cancelled { Ok(None) } else { granted };
         if let Ok(Some((token, sent_at))) = granted {
             let renewal = Renewal {
                 request: self.request(session.id.as_ref(), Duration::ZERO),
@@ -163,8 +173,13 @@ impl Acquire {
         granted.map(|_| None)
     }
 
-    /// Returns the fencing token, and an [`uptime`] before the TTL began.
-    async fn queue(&mut self, session: &mut Session) -> Result<(u64, Duration)> {
+    /// Returns the fencing token, and an [`uptime`] before the TTL began. Locks `first_request`
+    /// during each request that has no session yet.
+    async fn queue(
+        &mut self,
+        session: &mut Session,
+        first_request: &Mutex<()>,
+    ) -> Result<(u64, Duration)> {
         let end = Instant::now() + self.wait;
         let left = || end.saturating_duration_since(Instant::now());
         // The first request returns at once, because only its response has the session.
@@ -177,7 +192,12 @@ impl Acquire {
             if has_failed {
                 request.timeout = request.timeout.min(left() + POLLS.0);
             }
+            let unanswered = match session.id {
+                None => Some(first_request.lock().await),
+                Some(_) => None,
+            };
             let sent = self.ask(request, session).await;
+            drop(unanswered);
             let error = match sent {
                 Ok(response) => {
                     let grant: LockGrant = response.json()?;

@@ -115,3 +115,24 @@ async fn a_claim_that_cannot_queue_ends_at_its_time_limit() {
         assert_eq!(proxy.requests("POST").len() > 1, is_repeated, "{limit}");
     }
 }
+
+#[tokio::test]
+async fn a_request_that_is_cancelled_before_its_first_response_leaves_the_queue() {
+    let cluster = Cluster::builder().nodes(1).start().await;
+    let node = &cluster[0];
+    let client = Conclave::new(node.address()).expect("an address");
+    let held = client.lock("l").acquire().await.expect("a free lock");
+    // Each further turn lets the request get a little further.
+    for turns in 0..40 {
+        let cancelled = async {
+            for _ in 0..turns {
+                tokio::task::yield_now().await;
+            }
+        };
+        let request = client.lock("l").acquire_unless(cancelled);
+        assert!(request.await.expect("no error").is_none());
+    }
+    held.release().await.expect("a held lock");
+    let next = client.lock("l").wait(Duration::ZERO).acquire().await;
+    next.expect("no cancelled request has the lock");
+}
