@@ -47,8 +47,7 @@ impl Gateway {
 
         // A code works once, so a node that is starting must not redeem it.
         let node = self.unchecked_node()?;
-        login.check_dialled_host(proof, &node.members())?;
-        let entitlement = login.admit(proof).await?;
+        let entitlement = login.admit(proof, &node.members()).await?;
 
         // A member of the previous release would not know that one revocation ends all hints.
         node.require_highest_format().await?;

@@ -51,7 +51,7 @@ pub fn login(bytes: &[u8]) {
     LOGIN.with(|(runtime, login)| {
         if let Ok(request) = serde_json::from_slice::<LoginRequest>(bytes)
             && let Ok(proof) = LoginProof::try_from(request)
-            && let Ok(admitted) = runtime.block_on(login.admit(&proof))
+            && let Ok(admitted) = runtime.block_on(login.admit(&proof, &[]))
         {
             assert_eq!(admitted.subject, "job");
             assert_eq!(admitted.rules, ["jobs"]);

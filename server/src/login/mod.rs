@@ -6,7 +6,7 @@
 
 mod calls;
 mod claims;
-mod dialled_host;
+mod command_redirect;
 mod error;
 mod file;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -26,9 +26,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use conclave_shared::MemberAddress;
-use conclave_shared::api::login::{
-    COMMAND_REDIRECT, LoginOffer, LoginRequest, LoginRule, LoginStatus, PeopleLogin,
-};
+use conclave_shared::api::login::{LoginOffer, LoginRequest, LoginRule, LoginStatus, PeopleLogin};
 
 use self::people::CodeProof;
 use self::provider::IdentityProvider;
@@ -36,7 +34,7 @@ use crate::metrics::LoginReport;
 use crate::runtime::{self, Task};
 
 pub(crate) use self::claims::ProviderClaims;
-pub(crate) use self::dialled_host::host_mark;
+pub(crate) use self::command_redirect::command_redirect;
 pub(crate) use self::error::LoginError;
 pub(crate) use self::file::{Entitlement, LoginFile};
 
@@ -167,29 +165,12 @@ impl Login {
         Ok(LoginOffer { people })
     }
 
-    /// Refuses a command's proof that was made for another host than a dashboard's or a member's.
-    pub(crate) fn check_dialled_host(
+    /// Verifies a proof, and applies the rules of its provider. Each wait for the provider is limited.
+    pub(crate) async fn admit(
         &self,
         proof: &LoginProof,
         members: &[MemberAddress],
-    ) -> Result<(), LoginError> {
-        let state = self.0.load();
-        let (ProofKind::Person(code), Some(provider)) = (&proof.0, state.for_people()) else {
-            return Ok(());
-        };
-        let dashboards = provider.settings.dashboards.iter();
-        let addresses = dashboards.chain(members.iter().map(|it| &it.http));
-        let mut marks = addresses.filter_map(|it| host_mark(it));
-        if code.redirect_uri != COMMAND_REDIRECT || marks.any(|it| code.verifier.ends_with(&it)) {
-            return Ok(());
-        }
-        let text = "this log-in was begun for another host: the first --addr must have the host of \
-                    a member, or of one of the `dashboards` in the node's -login file";
-        Err(LoginError::Invalid(text.to_owned()))
-    }
-
-    /// Verifies a proof, and applies the rules of its provider. Each wait for the provider is limited.
-    pub(crate) async fn admit(&self, proof: &LoginProof) -> Result<Entitlement, LoginError> {
+    ) -> Result<Entitlement, LoginError> {
         let state = self.0.load_full();
         let file = state.file()?;
         match &proof.0 {
@@ -211,6 +192,7 @@ impl Login {
                     let text = "this node's -login file has no provider for people";
                     return Err(LoginError::Forbidden(text.to_owned()));
                 };
+                code.check(&provider.settings.dashboards, members)?;
                 let relevant = file.relevant_claims(&provider.settings);
                 let claims = provider.identify_person(code, &relevant).await?;
                 file.entitlement(&provider.settings, &claims)

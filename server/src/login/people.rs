@@ -5,16 +5,17 @@
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use conclave_shared::MemberAddress;
 use conclave_shared::api::login::{COMMAND_REDIRECT, DASHBOARD_REDIRECT, NONCE_PREFIX};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{Request, StatusCode};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use super::LoginError;
 use super::calls::call;
 use super::claims::ProviderClaims;
 use super::provider::{DiscoveryDocument, IdentityProvider};
+use super::{LoginError, command_redirect};
 use crate::util::text::escape_controls;
 
 const JSON: &str = "application/json";
@@ -35,7 +36,12 @@ struct Redemption {
 }
 
 impl CodeProof {
-    fn check(&self, dashboards: &[String]) -> Result<(), LoginError> {
+    /// Checks the form of the verifier, and that the redirect address is one of this cluster.
+    pub(super) fn check(
+        &self,
+        dashboards: &[String],
+        members: &[MemberAddress],
+    ) -> Result<(), LoginError> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
         if !(43..=128).contains(&self.verifier.len()) || !self.verifier.bytes().all(is_allowed) {
             let text = "`verifier` must be 43 to 128 characters from A-Z a-z 0-9 - . _ ~";
@@ -43,10 +49,13 @@ impl CodeProof {
         }
         let dashboard = self.redirect_uri.strip_suffix(DASHBOARD_REDIRECT);
         let is_listed = dashboards.iter().any(|it| Some(it.as_str()) == dashboard);
-        if !is_listed && self.redirect_uri != COMMAND_REDIRECT {
+        let addresses = dashboards.iter().chain(members.iter().map(|it| &it.http));
+        let mut of_command = addresses.filter_map(|it| command_redirect(it));
+        if !is_listed && !of_command.any(|it| it == self.redirect_uri) {
             return Err(LoginError::Invalid(format!(
-                "`redirect_uri` must be {COMMAND_REDIRECT}, or one of the `dashboards` in the \
-                 node's -login file followed by `{DASHBOARD_REDIRECT}`"
+                "`redirect_uri` must be one of the `dashboards` in the node's -login file followed \
+                 by `{DASHBOARD_REDIRECT}`, or {COMMAND_REDIRECT}/HOST with the host of such a \
+                 dashboard or of a member; conclave login takes HOST from --addr"
             )));
         }
         Ok(())
@@ -64,7 +73,6 @@ impl IdentityProvider {
         proof: &CodeProof,
         relevant: &[&str],
     ) -> Result<ProviderClaims, LoginError> {
-        proof.check(&self.settings.dashboards)?;
         let metadata = self.metadata().await?;
         let redemption = self.redeem(proof, &metadata.discovery).await?;
         let Some(id_token) = &redemption.id_token else {

@@ -183,7 +183,7 @@ async fn rsa_signatures_are_verified() {
     let (signed, signature) = (rs256.rsplit_once('.'), ps256.rsplit_once('.'));
     let mixed = format!("{}.{}", signed.unwrap().0, signature.unwrap().1);
     for (jwt, is_valid) in [(rs256, true), (ps256, true), (mixed, false)] {
-        let admitted = login.admit(&LoginProof(ProofKind::Machine(jwt))).await;
+        let admitted = login.admit(&LoginProof(ProofKind::Machine(jwt)), &[]).await;
         assert_eq!(admitted.is_ok(), is_valid, "{admitted:?}");
     }
 }

@@ -62,16 +62,12 @@ async fn a_code_needs_its_verifier_nonce_and_redirect_and_works_once() {
             "`redirect_uri` must be",
         ),
         (
-            json!({"redirect_uri": "http://localhost:11900/callback"}),
+            json!({"redirect_uri": "http://localhost:11900/callback/staging.example"}),
             400,
-            "begun for another host",
+            "`redirect_uri` must be",
         ),
         (
-            json!({
-                "redirect_uri": "http://localhost:11900/callback",
-                // It ends with the SHA-256 of `kv.example`, the dashboard's host.
-                "verifier": "x~zbQGLan2J_zcRZsDNa6mHtL9XdNYLRNDLCJuR6abRS8",
-            }),
+            json!({"redirect_uri": "http://localhost:11900/callback/kv.example"}),
             401,
             "not accept the code",
         ),

@@ -9,10 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{RawQuery, State};
+use axum::extract::State;
 use axum::routing::get;
-use conclave_shared::api::login::COMMAND_REDIRECT;
-use http::StatusCode;
+use http::{StatusCode, Uri};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -41,13 +40,16 @@ pub(super) struct CodeReceiver {
 }
 
 impl CodeReceiver {
-    pub(super) async fn start(state: &str) -> Self {
+    pub(super) async fn start(redirect: &str, state: &str) -> Self {
         let (sender, responses) = mpsc::channel(1);
-        let state = state.to_owned();
-        let inbox = RedirectInbox { state, sender };
-        let redirect = Url::parse(COMMAND_REDIRECT).expect("the constant is a URL");
-        let port = redirect.port().expect("the constant has a port");
-        let router = Router::new().route(redirect.path(), get(on_redirect));
+        let redirect = Url::parse(redirect).expect("a redirect address is a URL");
+        let port = redirect.port().expect("a redirect address has a port");
+        let inbox = RedirectInbox {
+            redirect,
+            state: state.to_owned(),
+            sender,
+        };
+        let router = Router::new().fallback(get(on_redirect));
         let router: Router = router.with_state(inbox.clone());
         let mut listeners = JoinSet::new();
         for address in LOOPBACK {
@@ -96,13 +98,15 @@ impl CodeReceiver {
 
 #[derive(Clone)]
 struct RedirectInbox {
+    redirect: Url,
     state: String,
     sender: mpsc::Sender<ProviderResponse>,
 }
 
 impl RedirectInbox {
-    /// Passes on the response in a redirect's query, or says why there is none.
-    fn accept(&self, query: &str) -> Result<(), &'static str> {
+    /// Passes on the response in a redirect's address, or says why there is none.
+    fn accept(&self, address: &str) -> Result<(), &'static str> {
+        let (path, query) = path_and_query(address);
         let value = |name: &str| {
             let mut pairs = form_urlencoded::parse(query.as_bytes());
             pairs
@@ -118,17 +122,17 @@ impl RedirectInbox {
         if value("state").as_ref() != Some(&self.state) {
             return Err("this address is incomplete, or belongs to another log-in");
         }
+        if path != self.redirect.path() {
+            return Err("this code is for another cluster than --addr, and was not sent");
+        }
         // The first response counts.
         drop(self.sender.try_send(response));
         Ok(())
     }
 }
 
-async fn on_redirect(
-    State(inbox): State<RedirectInbox>,
-    RawQuery(query): RawQuery,
-) -> (StatusCode, String) {
-    match inbox.accept(&query.unwrap_or_default()) {
+async fn on_redirect(State(inbox): State<RedirectInbox>, uri: Uri) -> (StatusCode, String) {
+    match inbox.accept(&uri.to_string()) {
         Ok(()) => (
             StatusCode::OK,
             "Close this tab. The terminal shows the result of conclave login.\n".to_owned(),
@@ -147,20 +151,23 @@ fn read_pasted(inbox: &RedirectInbox) {
         if line.trim().is_empty() {
             continue;
         }
-        match inbox.accept(query_of(&line)) {
+        match inbox.accept(&line) {
             Ok(()) => return,
             Err(reason) => say(&format!(
-                "{reason}; paste the whole address that begins with {COMMAND_REDIRECT}"
+                "{reason}; paste the whole address that begins with {}",
+                inbox.redirect
             )),
         }
     }
 }
 
 /// Browsers may copy an address without its scheme, and people may put it in quotes.
-fn query_of(pasted: &str) -> &str {
-    let (_, rest) = pasted.split_once('?').unwrap_or_default();
+fn path_and_query(address: &str) -> (&str, &str) {
+    let (front, rest) = address.split_once('?').unwrap_or_default();
+    let front = front.split_once("://").map_or(front, |(_, rest)| rest);
+    let path = front.find('/').map_or("", |start| &front[start..]);
     let query = rest.split('#').next().unwrap_or_default();
-    query.trim_end().trim_end_matches(['"', '\''])
+    (path, query.trim_end().trim_end_matches(['"', '\'']))
 }
 
 #[cfg(test)]
@@ -169,10 +176,12 @@ mod tests {
 
     fn response_to(pasted: &str) -> Option<ProviderResponse> {
         let (sender, mut responses) = mpsc::channel(1);
-        let state = "own".to_owned();
-        RedirectInbox { state, sender }
-            .accept(query_of(pasted))
-            .ok()?;
+        let inbox = RedirectInbox {
+            redirect: Url::parse("http://localhost:11900/callback").unwrap(),
+            state: "own".to_owned(),
+            sender,
+        };
+        inbox.accept(pasted).ok()?;
         responses.try_recv().ok()
     }
 
@@ -188,17 +197,20 @@ mod tests {
     }
 
     #[test]
-    fn only_the_own_state_ends_the_wait() {
+    fn only_the_own_state_and_path_end_the_wait() {
         for pasted in [
-            "?code=a",
-            "?code=a&state=other",
-            "?error=no&state=",
-            "?state=own",
+            "/callback?code=a",
+            "/callback?code=a&state=other",
+            "/callback?error=no&state=",
+            "/callback?state=own",
+            "/callback/prod.example?code=a&state=own",
+            "localhost:11900/callback/callback?code=a&state=own",
             "a",
         ] {
             assert_eq!(response_to(pasted), None, "{pasted}");
         }
-        let refusal = response_to("?error=access_denied&error_description=not+you&state=own");
+        let refusal =
+            response_to("/callback?error=access_denied&error_description=not+you&state=own");
         assert_eq!(refusal, Some(Err("access_denied: not you".to_owned())));
     }
 }

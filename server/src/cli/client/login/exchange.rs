@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::cli::secret::trusted_certificates;
 use crate::cli::tool::{Status, ToolError};
-use crate::login::host_mark;
+use crate::login::command_redirect;
 use crate::runtime::clock;
 
 const ROUTE: &str = "/api/login";
@@ -33,10 +33,11 @@ impl LoginClient {
         Ok(Self { nodes, timeout })
     }
 
-    /// Returns the end of a person's verifier, which keeps a node from using the proof elsewhere.
-    pub(super) fn host_mark(&self) -> String {
+    /// Returns the address at which a person's code for these nodes must arrive.
+    pub(super) fn redirect(&self) -> Result<String, ToolError> {
         let first = self.nodes.addresses().into_iter().next();
-        first.as_deref().and_then(host_mark).unwrap_or_default()
+        let redirect = first.as_deref().and_then(command_redirect);
+        redirect.ok_or_else(|| ToolError::new(Status::Usage, "--addr has no valid host"))
     }
 
     /// Returns the time for an attempt that can be repeated. A silent server leaves time for another.

@@ -2,9 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use conclave_shared::api::login::{
-    COMMAND_REDIRECT, LoginGrant, LoginRequest, NONCE_PREFIX, PeopleLogin,
-};
+use conclave_shared::api::login::{LoginGrant, LoginRequest, NONCE_PREFIX, PeopleLogin};
 use sha2::{Digest as _, Sha256};
 use url::Url;
 
@@ -13,9 +11,6 @@ use super::exchange::LoginClient;
 use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError};
 
-/// The parameters that decide which verifier redeems the code.
-const PROOF_PARAMETERS: [&str; 4] = ["code_challenge", "nonce", "request", "request_uri"];
-
 pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError> {
     let offer = client.repeat(async || client.offer().await).await?;
     let provider = offer.people.ok_or_else(|| {
@@ -23,17 +18,18 @@ pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError
                     or log in with --jwt or --github";
         ToolError::new(Status::Denied, text)
     })?;
-    let (state, verifier) = (random_text(), random_text() + &client.host_mark());
-    let url = authorization_url(&provider, &state, &verifier)?;
-    let receiver = CodeReceiver::start(&state).await;
+    let (state, verifier) = (random_text(), random_text());
+    let redirect = client.redirect()?;
+    let url = authorization_url(&provider, &redirect, &state, &verifier)?;
+    let receiver = CodeReceiver::start(&redirect, &state).await;
     say(&format!(
         "open this address in a browser:\n\n{url}\n\n\
-         If the browser then cannot load {COMMAND_REDIRECT}, paste its whole address here."
+         If the browser then cannot load {redirect}, paste its whole address here."
     ));
     let proof = LoginRequest {
         code: Some(receiver.code().await?),
         verifier: Some(verifier),
-        redirect_uri: Some(COMMAND_REDIRECT.to_owned()),
+        redirect_uri: Some(redirect),
         jwt: None,
     };
     client.exchange(&proof).await
@@ -49,6 +45,7 @@ fn digest(text: &str) -> String {
 
 fn authorization_url(
     provider: &PeopleLogin,
+    redirect: &str,
     state: &str,
     verifier: &str,
 ) -> Result<Url, ToolError> {
@@ -57,17 +54,10 @@ fn authorization_url(
         let text = "the provider's authorization endpoint is not an https:// address";
         ToolError::new(Status::Data, text)
     })?;
-    // A provider may prefer the first of two values. The node could then use the code elsewhere.
-    for (name, _) in url.query_pairs() {
-        if PROOF_PARAMETERS.contains(&&*name) {
-            let text = format!("the provider's authorization endpoint must not set `{name}`");
-            return Err(ToolError::new(Status::Data, text));
-        }
-    }
     url.query_pairs_mut()
         .append_pair("response_type", "code")
         .append_pair("client_id", &provider.client_id)
-        .append_pair("redirect_uri", COMMAND_REDIRECT)
+        .append_pair("redirect_uri", redirect)
         .append_pair("scope", &provider.scopes.join(" "))
         .append_pair("state", state)
         .append_pair("nonce", &digest(&format!("{NONCE_PREFIX}{verifier}")))
@@ -88,7 +78,7 @@ mod tests {
             scopes: vec!["openid".to_owned()],
             dashboards: Vec::new(),
         };
-        authorization_url(&provider, "state", "the-verifier")
+        authorization_url(&provider, "http://localhost/", "state", "the-verifier")
     }
 
     #[test]
@@ -101,6 +91,5 @@ mod tests {
         );
         assert!(!query.contains("the-verifier"), "{url}");
         assert!(url_at("http://id.example.com/auth").is_err());
-        assert!(url_at("https://id.example.com/auth?p=1&nonce=chosen").is_err());
     }
 }
