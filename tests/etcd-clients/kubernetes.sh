@@ -80,7 +80,20 @@ began=$SECONDS
 same "an event" 201 "$(code $events -d '{"metadata":{"name":"e"},"involvedObject":{"namespace":"test"}}')"
 within 30 "expires, and a watch sees it" seen "ADDED:e:null DELETED:e:null"
 ((SECONDS - began >= 5)) || fail "the event expired early"
-stop "$watcher"; stop "$server"
+stop "$watcher"
+
+if is_conclave; then
+  same "a value to erase, and its successor" "200 200" "$(change m12 stored-by-mistake) $(change m12 3)"
+  grep -rqa stored-by-mistake data || fail "no file has the value before the erasure"
+  "${http[@]}" "$url$maps?watch=1&resourceVersion=$(version $maps)" >"$work/watch" & watcher=$!
+  conclave erase-history --yes --addr 127.0.0.1:11000 >/dev/null
+  same "no file has the erased value" "" "$(grep -rla stored-by-mistake data || true)"
+  same "an update after the erasure" 200 "$(change m12 4)"
+  within 20 "reaches a watch from before it" seen "MODIFIED:m12:4"
+  same "and the server stays ready" 200 "$(code /readyz)"
+  stop "$watcher"
+fi
+stop "$server"
 
 start_api "$endpoints" --watch-cache=false --etcd-compaction-interval=20s
 same "objects outlive the server" "3 2" "$(k get deployment web -o 'jsonpath={.spec.replicas}') $(api $ballots/b | jq .round)"
