@@ -59,7 +59,10 @@ impl Gateway {
     /// Refuses a write that names a record; the leader refuses the deletes of ranges. Also keeps a
     /// log-in, or a recorded token that expires, from bringing back a revoked token that outlives it.
     pub(super) fn check_token_keys_kept(&self, op: &Op) -> Result<(), GatewayError> {
-        let changes = |prefix| op.effects().any(|effect| changes_key_below(effect, prefix));
+        let changes = |prefix: &str| {
+            let mut keys = op.effects().filter_map(changed_key);
+            keys.any(|key| key.starts_with(prefix.as_bytes()))
+        };
         if !self.shared.is_secured || !changes(ADMIN_KEYS) {
             return Ok(());
         }
@@ -81,6 +84,13 @@ impl Gateway {
                 "a token that expires can add a key below `{REVOCATION_KEYS}` only by a plain put, \
                  and cannot end a revocation; use the secret"
             )));
+        }
+        // Such a write could be admitted just before the caller's revocation, and applied after it.
+        let own = self.token().map_or(&[][..], |it| &it.keys.revocations);
+        let is_own = |key: &[u8]| own.iter().any(|it| it.as_bytes() == key);
+        if !only_revokes && op.effects().filter_map(changed_key).any(is_own) {
+            let text = "a token cannot end its own revocation; use the secret";
+            return Err(GatewayError::Forbidden(text.to_owned()));
         }
         Ok(())
     }
@@ -379,11 +389,12 @@ fn covers(own: &[Permission], others: &[Permission]) -> bool {
     others.iter().all(is_covered)
 }
 
-fn changes_key_below(effect: Effect<'_>, prefix: &str) -> bool {
+/// Returns the key that an effect puts, or deletes by name.
+fn changed_key(effect: Effect<'_>) -> Option<&[u8]> {
     match effect {
-        Effect::Put { key, .. } | Effect::Delete(Deletion::Key(key)) => key.starts_with(prefix),
-        Effect::Delete(Deletion::Span(span @ Span::Key(_))) => span.overlaps(prefix),
-        _ => false,
+        Effect::Put { key, .. } | Effect::Delete(Deletion::Key(key)) => Some(key.as_bytes()),
+        Effect::Delete(Deletion::Span(Span::Key(key))) => Some(key),
+        _ => None,
     }
 }
 

@@ -203,6 +203,18 @@ async fn a_caller_that_expires_revokes_but_ends_no_revocation() {
 }
 
 #[tokio::test]
+async fn no_token_deletes_its_own_revocation() {
+    let shell = TokenShell::single().await;
+    let token = shell.offline("eve admin").await;
+    shell.run("token revoke eve2", 0).await;
+    for (name, status) in [("eve", 403), ("eve2", 200)] {
+        let request = Request::delete(&format!("/api/keys/conclave/revoked/{name}"));
+        let response = shell.node(0).send(&request.token(&token)).await;
+        response.expect_status(status);
+    }
+}
+
+#[tokio::test]
 async fn a_recorded_name_ends_its_offline_tokens_and_keeps_its_leases() {
     let shell = TokenShell::single().await;
     let offline = shell.offline("app write:app/").await;
