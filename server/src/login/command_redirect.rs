@@ -11,11 +11,10 @@ use url::{Host, Url};
 pub(crate) fn command_redirect(address: &str) -> Option<String> {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
     let url = Url::parse(&format!("https://{rest}")).ok()?;
-    let host = url.host()?;
-    let is_loopback = match host {
-        Host::Domain(name) => name == "localhost",
-        Host::Ipv4(ip) => ip.is_loopback(),
-        Host::Ipv6(ip) => ip.is_loopback(),
+    let (is_loopback, host) = match url.host()? {
+        Host::Domain(name) => (name == "localhost", name.to_owned()),
+        Host::Ipv4(ip) => (ip.is_loopback(), ip.to_string()),
+        Host::Ipv6(ip) => (ip.is_loopback(), ip.to_string()),
     };
     Some(match is_loopback {
         true => COMMAND_REDIRECT.to_owned(),

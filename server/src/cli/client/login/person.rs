@@ -12,6 +12,8 @@ use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError};
 
 pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError> {
+    // A request can change the order of the addresses.
+    let redirect = client.redirect()?;
     let offer = client.repeat(async || client.offer().await).await?;
     let provider = offer.people.ok_or_else(|| {
         let text = "the node has no identity provider for people: start it with -login FILE, \
@@ -19,7 +21,6 @@ pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError
         ToolError::new(Status::Denied, text)
     })?;
     let (state, verifier) = (random_text(), random_text());
-    let redirect = client.redirect()?;
     let url = authorization_url(&provider, &redirect, &state, &verifier)?;
     let receiver = CodeReceiver::start(&redirect, &state).await;
     say(&format!(
