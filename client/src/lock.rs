@@ -125,7 +125,8 @@ impl Acquire {
         self
     }
 
-    /// Waits until the lock is granted. Dropping the future leaves the queue in the background.
+    /// Waits until the lock is granted. Dropping the future leaves the queue in the background,
+    /// or with the TTL if no node has responded yet.
     ///
     /// # Errors
     ///
