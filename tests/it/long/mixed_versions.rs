@@ -30,6 +30,10 @@ async fn start(builder: Builder, first: Option<&Path>, others: Option<&Path>) ->
     let builder = builder.args(&["-snapshot-log-keep", "0"]);
     let mut cluster = builder.binary(others).prepare().await;
     cluster[0].set_binary(first);
+    if first.is_none() {
+        // A new cluster would otherwise have a data format that the earlier server cannot read.
+        cluster[0].add_args(["-keep-format"]);
+    }
     cluster.form().await;
     cluster
 }
