@@ -120,7 +120,7 @@ async fn a_claim_that_cannot_queue_ends_at_its_time_limit() {
 async fn a_request_that_is_cancelled_before_its_first_response_leaves_the_queue() {
     let cluster = Cluster::builder().nodes(1).start().await;
     let node = &cluster[0];
-    let client = Conclave::new(node.address()).expect("an address");
+    let client = Conclave::new(&node.http_address()).expect("an address");
     let held = client.lock("l").acquire().await.expect("a free lock");
     // Each further turn lets the request get a little further.
     for turns in 0..40 {
