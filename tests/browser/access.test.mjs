@@ -41,7 +41,8 @@ const status = async (token) => (await send(token, 'GET', '/api/whoami')).status
 const whoami = async (token) => (await send(token, 'GET', '/api/whoami')).json();
 
 function send(token, method, path, body) {
-  const headers = token ? { authorization: `Bearer ${token}` } : {};
+  // A node closes a connection whose last token has ended, so no later request may reuse one.
+  const headers = { connection: 'close', ...(token && { authorization: `Bearer ${token}` }) };
   return fetch(nodes[0].url + path, { method, headers, body: body && JSON.stringify(body) });
 }
 
