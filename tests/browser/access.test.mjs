@@ -41,8 +41,7 @@ const status = async (token) => (await send(token, 'GET', '/api/whoami')).status
 const whoami = async (token) => (await send(token, 'GET', '/api/whoami')).json();
 
 function send(token, method, path, body) {
-  // A node closes a connection whose last token has ended, so no later request may reuse one.
-  const headers = { connection: 'close', ...(token && { authorization: `Bearer ${token}` }) };
+  const headers = token ? { authorization: `Bearer ${token}` } : {};
   return fetch(nodes[0].url + path, { method, headers, body: body && JSON.stringify(body) });
 }
 

@@ -1,7 +1,7 @@
 //! Identifies the caller of each request on a secured node, and refuses public callers of an open one.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use axum::extract::Request;
@@ -30,8 +30,8 @@ pub(crate) struct SecuredClient {
     is_tls: bool,
     /// Holds the token of the latest request, if that token was accepted.
     token: Mutex<TokenCache>,
-    /// Carries the caller of the latest request.
-    latest_request: Mutex<Option<Edge>>,
+    /// Carries the caller of the latest request, until its response has ended.
+    running_request: Mutex<Weak<Edge>>,
     open: OpenClient,
 }
 
@@ -42,7 +42,7 @@ impl SecuredClient {
             address: address.to_canonical(),
             is_tls,
             token: Mutex::default(),
-            latest_request: Mutex::default(),
+            running_request: Mutex::default(),
             open: OpenClient::default(),
         }
     }
@@ -108,14 +108,17 @@ impl SecuredClient {
         Failure::new(code, securing_refusal(public, step))
     }
 
-    pub(crate) fn set_latest_request(&self, edge: Edge) {
-        *self.latest_request.lock() = Some(edge);
+    /// Begins a request. Its token is checked again and again until the result is dropped.
+    pub(crate) fn begin_request(&self, edge: Edge) -> Arc<Edge> {
+        let request = Arc::new(edge);
+        *self.running_request.lock() = Arc::downgrade(&request);
+        request
     }
 
     /// Records a refusal if the connection was closed during a request whose token has ended.
     pub(crate) fn report_cut_request(&self) {
-        let latest = self.latest_request.lock().take();
-        if let Some(edge) = latest {
+        let running = self.running_request.lock().upgrade();
+        if let Some(edge) = running {
             edge.refuses_stream();
         }
     }
@@ -135,13 +138,14 @@ impl SecuredClient {
         Some((StatusCode::TEMPORARY_REDIRECT, [(LOCATION, location)]).into_response())
     }
 
-    /// Completes when the token of the latest request has ended, or has lost that request's permission.
+    /// Completes when the token of a running request has ended, or has lost that request's permission.
+    /// An idle connection stays open, because a proxy may be about to use it for another client.
     pub(crate) async fn token_ended(&self) {
         loop {
             tokio::time::sleep(RECHECK).await;
             let has_token = self.token.lock().last().is_some();
-            let latest = self.latest_request.lock().clone().filter(|_| has_token);
-            let error = latest.and_then(|edge| edge.check_running_stream().err());
+            let running = self.running_request.lock().upgrade().filter(|_| has_token);
+            let error = running.and_then(|edge| edge.check_running_stream().err());
             if error.is_some_and(|it| it.access_refusal().is_some()) {
                 return;
             }

@@ -11,6 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures::TryFutureExt as _;
 use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Uri};
+use http_body_util::BodyExt as _;
 use tower::{Layer as _, Service};
 use tower_http::catch_panic::{CatchPanic, CatchPanicLayer};
 
@@ -108,7 +109,7 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
     let (caller, refusal) = client.identify(edge, &request);
     let refusal = refusal.filter(|_| !ROUTER.is_public(&request));
     let edge = edge.with_caller(caller, &request);
-    client.set_latest_request(edge.clone());
+    let running = client.begin_request(edge.clone());
     let entry = AuditEntry::new(edge.clone());
     let takes_tokens = client.is_private();
     let recorded = || {
@@ -124,9 +125,19 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
             answer(&edge, request, refusal, takes_tokens).await
         }),
     };
-    Box::pin(answer.inspect_ok(|response| {
+    Box::pin(answer.map_ok(|response| {
         let refusal = response.extensions().get().map(|&AccessRefused(code)| code);
         entry.finish(response.status().as_u16(), refusal);
+        response.map(|body| holding(body, running))
+    }))
+}
+
+/// Returns the same body, which keeps `request` alive until the body is dropped.
+fn holding(body: Body, request: Arc<Edge>) -> Body {
+    // Unlike `map_frame`, `map_err` keeps the body's length.
+    Body::new(body.map_err(move |error| {
+        let _held = &request;
+        error
     }))
 }
 

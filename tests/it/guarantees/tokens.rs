@@ -61,6 +61,30 @@ async fn streams_and_held_locks_end_with_their_token() {
     );
 }
 
+/// A proxy sends the requests of many clients over one connection.
+#[tokio::test]
+async fn an_idle_connection_outlives_the_token_of_its_last_request() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let address = cluster[0].http_address();
+    let secret = secret_at(&address).unwrap();
+    let token = secret.token("create gone read:");
+    let events = Request::get("/api/events?prefix=a/").token(&token);
+    let mut stream = EventStream::expect_open(&address, &events).await;
+    let mut pooled = ClientSocket::open(&address).await.unwrap();
+    let read = Request::get("/api/keys/a");
+    let first = pooled.exchange(&read.clone().token(&token), &address).await;
+    first
+        .unwrap()
+        .expect_status(404)
+        .expect_header("Content-Length");
+
+    revoke("gone", &address);
+    // A quiet stream is cut a second after its check. The idle connection has been checked by then.
+    stream.ended_within(ENDS_WITHIN).await.unwrap();
+    let second = pooled.exchange(&read, &address).await;
+    second.expect("an open connection").expect_status(404);
+}
+
 /// Revokes a name, and returns the report's first line. A note on an unused name may follow it.
 fn revoke(name: &str, address: &str) -> String {
     let secret = secret_at(address).expect("a secured node");
