@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
-use node::{KilledOnDrop, PROGRAM, PortableNode, free_address, new_folder, wait_for};
+use node::{KilledOnDrop, PROGRAM, PortableNode, free_address, new_folder, send_to, wait_for};
 
 #[test]
 fn three_nodes_keep_their_keys_when_the_leader_is_killed() {
@@ -164,12 +164,14 @@ fn a_lost_lock_or_a_killed_holder_ends_the_commands_children() {
                 .spawn()
                 .unwrap(),
         );
-        wait_for("the child runs", || TcpStream::connect(&address).is_ok());
+        // Under Wine, the port of a killed process accepts connections a little longer.
+        let responds = || send_to(&address, "GET /livez", "").starts_with("HTTP/");
+        wait_for("the child runs", responds);
         if lock == "broken" {
             node.run("unlock broken", 0);
             wait_for("the holder ends", || holder.0.try_wait().unwrap().is_some());
             assert_eq!(holder.0.wait().unwrap().code(), Some(79));
-            assert!(TcpStream::connect(&address).is_err());
+            assert!(!responds(), "the child outlives its lock");
         }
         drop(holder);
         wait_for("the child ends", || TcpStream::connect(&address).is_err());

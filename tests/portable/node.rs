@@ -120,18 +120,7 @@ impl PortableNode {
 
     /// Returns the whole response, or the error.
     pub(crate) fn send(&self, line: &str, body: &str) -> String {
-        let exchange = || {
-            let (mut stream, mut response) = (TcpStream::connect(&self.http)?, String::new());
-            stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-            let head = format!(
-                "Host: {}\r\nConnection: close\r\nContent-Length: {}",
-                self.http,
-                body.len()
-            );
-            stream.write_all(format!("{line} HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())?;
-            stream.read_to_string(&mut response).map(|_| response)
-        };
-        exchange().unwrap_or_else(|error| error.to_string())
+        send_to(&self.http, line, body)
     }
 
     pub(crate) fn succeed(&self, line: &str, body: &str) {
@@ -142,4 +131,19 @@ impl PortableNode {
             self.log()
         );
     }
+}
+
+/// Returns the whole response, or the error's text.
+pub(crate) fn send_to(address: &str, line: &str, body: &str) -> String {
+    let exchange = || {
+        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        let head = format!(
+            "Host: {address}\r\nConnection: close\r\nContent-Length: {}",
+            body.len()
+        );
+        stream.write_all(format!("{line} HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())?;
+        stream.read_to_string(&mut response).map(|_| response)
+    };
+    exchange().unwrap_or_else(|error| error.to_string())
 }
