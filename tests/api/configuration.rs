@@ -76,7 +76,7 @@ async fn in_memory_is_refused_beside_a_data_directory() {
         ("-inmem -c disk.toml", &[], 78, "disk.toml:1"),
         ("./d", &[in_memory], 64, "CONCLAVE_INMEM"),
         ("-c memory.toml d", &[], 78, "memory.toml:1"),
-        ("-id used", &[in_memory], 64, "data/used"),
+        ("-id used", &[in_memory], 64, "used` (default)"),
         ("doctor -inmem d", &[], 64, "flag DATA_DIR"),
         ("-inmem", &[of_image], 64, "/data"),
         ("-inmem", &[image, variable], 64, "CONCLAVE_DATA_DIR"),
