@@ -176,7 +176,7 @@ test('on a telephone, the details of a node come into sight', async (t) => {
 });
 
 test('a leader steps down and another voter is made to lead, from a page of any node', async () => {
-  const [served, chosen] = followers;
+  const [served] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${leader}` });
   allow(...FAULTS);
   await says(page.getByTestId('member-step-down'), /^Transfer leadership…$/);
@@ -188,7 +188,8 @@ test('a leader steps down and another voter is made to lead, from a page of any 
   await has(row(page, leader), 'data-role', 'follower');
   await says(page.getByTestId('node-marks'), new RegExp(`${next} became the leader|The leader changed`));
 
-  const other = next === chosen ? leader : chosen;
+  // The former leader's row is still open, and a click would close it.
+  const other = followers.find((id) => id !== next);
   await row(page, other).getByTestId('node-open').click();
   await page.getByTestId('member-hand').click();
   await page.getByTestId('confirm').click();
