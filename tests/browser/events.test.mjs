@@ -399,14 +399,17 @@ test('changes that nobody keeps any more are a row that says so', async () => {
       return (await call(forgetful, 'GET', '/api/status')).oldest_revision > revision + 2;
     }, 30_000);
     await hide(page, false);
-    const gap = page.locator('[data-testid="event-row"][data-kind="gap"]').first();
+    const gap = page.locator('[data-testid="event-row"][data-kind="gap"]:visible');
     // What is kept came behind it, and the log follows its end.
     await newest(page, 'large');
+    // One call finds and reads the row: changes that are still arriving may scroll it away again.
+    let text;
     await eventually('the gap is a row above', async () => {
       await log(page).evaluate((e) => e.scrollTo(0, 0));
-      return gap.isVisible();
+      [text] = await gap.allTextContents();
+      return text !== undefined;
     });
-    assert.match(await gap.textContent(), /^Changes between revision [\d,]+ and [\d,]+ are no longer kept\.$/);
+    assert.match(text, /^Changes between revision [\d,]+ and [\d,]+ are no longer kept\.$/);
     await call(forgetful, 'PUT', '/api/keys/gap/after', 'v');
     // What is kept may be less than a screen: then the log has never stopped following.
     await log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight));
