@@ -11,6 +11,7 @@ use conclave_tests::tools::run;
 use conclave_tests::wait::observe_for;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::json;
+use tokio::task::JoinSet;
 
 /// More than the usual 16 MiB of log, and more than the 8 MiB of changes in a snapshot.
 const BEYOND_USUAL_LOG: BusyWrites = BusyWrites::large(56);
@@ -38,15 +39,18 @@ impl BusyWrites {
     /// Sends the writes, of which none may be refused. Then every running node takes a snapshot.
     async fn send(self, cluster: &Cluster) {
         let leader = &cluster[cluster.leader().await];
-        let write = |number: usize| async move {
+        let mut writers = JoinSet::new();
+        for number in 0..self.clients {
             let request = Request::put(&format!("/api/keys/busy/{number}"), vec![b'x'; self.bytes]);
             let mut client = leader.client();
-            for _ in 0..self.each {
-                let answer = client.send(&request).await.expect("a response");
-                assert!(matches!(answer.status, 200 | 201), "{answer:?}");
-            }
-        };
-        futures::future::join_all((0..self.clients).map(write)).await;
+            writers.spawn(async move {
+                for _ in 0..self.each {
+                    let answer = client.send(&request).await.expect("a response");
+                    assert!(matches!(answer.status, 200 | 201), "{answer:?}");
+                }
+            });
+        }
+        writers.join_all().await;
         let last = leader.status_number("applied_index").await;
         cluster.wait_applied(last).await;
         for node in running(cluster) {

@@ -8,8 +8,8 @@ use conclave_tests::faults::links::DialRule;
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::secured::secret_at;
 use conclave_tests::{Cluster, Request, TestNode, wait_closely_for, wait_for};
-use futures::future::join_all;
 use serde_json::json;
+use tokio::task::JoinSet;
 
 use super::lagging_nodes::{SMALL_MESSAGE_BYTES, block_entries, with_stuck_follower};
 
@@ -81,16 +81,19 @@ async fn a_lagging_node_passes_on_a_write_with_a_list_of_revisions() {
 async fn evict_request_ids(leader: &TestNode) {
     const CLIENTS: usize = 200;
     const WRITES_EACH: usize = 530;
-    let writer = async |client_number: usize| {
+    let mut writers = JoinSet::new();
+    for client_number in 0..CLIENTS {
         let mut client = leader.client();
-        for write in 0..WRITES_EACH {
-            let id = format!("{client_number:032}{write:032}");
-            let put = Request::put("/api/keys/k", "1").header("Idempotency-Key", &id);
-            let answer = client.send(&put).await.expect("an answer");
-            assert!(answer.status < 300, "{answer:?}");
-        }
-    };
-    join_all((0..CLIENTS).map(writer)).await;
+        writers.spawn(async move {
+            for write in 0..WRITES_EACH {
+                let id = format!("{client_number:032}{write:032}");
+                let put = Request::put("/api/keys/k", "1").header("Idempotency-Key", &id);
+                let answer = client.send(&put).await.expect("an answer");
+                assert!(answer.status < 300, "{answer:?}");
+            }
+        });
+    }
+    writers.join_all().await;
 }
 
 /// Repeats a request while the node starts or has no leader, until it has this status or error code.
