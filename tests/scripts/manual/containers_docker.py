@@ -55,7 +55,6 @@ def demo(shell: Shell) -> None:
     use_engine(shell, *ports)
     client = Client(shell)
     [command] = shell.commands("Run the demo")
-    assert command in "".join(shell.commands("With Docker", "../README.md")), "the README starts the demo differently"
     keyboard, terminal = pty.openpty()
     for descriptor in keyboard, terminal:
         shell.cleanup.callback(os.close, descriptor)

@@ -35,9 +35,8 @@ def main(page: str) -> None:
     nodes = re.findall(r"(?m)^conclave -id node.*\n", (REPOSITORY / "README.md").read_text(encoding="utf-8"))
     assert len(nodes) == 3 and blocks(page, "sh run")
     script = "".join(block for name in ("../README.md", page) for _, block in blocks(name, "sh run"))
-    # No node of a list is ready before all of them run.
-    start = "".join(f"command {node.strip()} 2>>nodes.log &\n" for node in nodes)
-    start += "for port in 11000 11001 11002; do conclave ready --wait 1m --addr localhost:$port; done\n"
+    # A node that joins can be ready before it votes.
+    start = "".join(nodes) + "until [[ $(conclave status) = *'3 of 3 voters up'* ]]; do sleep 0.1; done\n"
     shell(PRELUDE + start + ANSWERED.sub(rf"echo {MARK}\n\1echo {MARK}\n", script))
     with open("output", encoding="utf-8", errors="replace") as file:
         outputs = file.read().split(MARK)[1::2]
