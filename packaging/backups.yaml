@@ -48,7 +48,7 @@ spec:
                 - {name: tools, mountPath: /tools}
           containers:
             - name: backup
-              image: conclave:0.9.0
+              image: conclave:0.10.0
               env:
                 - {name: KEEP, value: "24"}
                 - {name: PATH, value: "/usr/bin:/tools"}

@@ -10,7 +10,7 @@ x-environment: &environment
   # CONCLAVE_HOSTS: kv.example.com,192.0.2.7
 
 x-node: &node
-  image: conclave:0.9.0
+  image: conclave:0.10.0
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true

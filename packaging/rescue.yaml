@@ -17,7 +17,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: rescue
-      image: conclave:0.9.0
+      image: conclave:0.10.0
       # The image has no `sleep`. No node runs in this pod, so this command only waits.
       args: [ready, --wait, 1h]
       securityContext:

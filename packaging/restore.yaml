@@ -25,7 +25,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: restore
-      image: conclave:0.9.0
+      image: conclave:0.10.0
       # keep: recorded tokens are valid as saved, even those that were narrowed or replaced since.
       # suspend: a name works again only after `conclave token create NAME --replace`.
       args: [restore, --in, "-", --out, /data, --id, conclave-0, --tokens, keep]

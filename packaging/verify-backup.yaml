@@ -14,7 +14,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: verify
-      image: conclave:0.9.0
+      image: conclave:0.10.0
       args: [restore, --in, "-", --dry-run]
       envFrom:
         - secretRef: {name: conclave-bucket, optional: true}
