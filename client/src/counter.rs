@@ -30,7 +30,7 @@ pub struct Incremented {
 
 impl Conclave {
     /// Adds `by` to the number in a key. An absent key counts as 0, and an existing one keeps its
-    /// TTL or lease. Needs nodes of 0.9.0.
+    /// TTL or lease.
     pub fn increment(&self, key: &str, by: i64) -> Increment {
         let request = self.request("POST", "/api/keys").query("key", key);
         Increment {

@@ -5,7 +5,7 @@ use conclave_shared::api::history::HistoryErased;
 use crate::{Conclave, Error, ErrorKind, Result, WriteRequest};
 
 impl Conclave {
-    /// Erases the earlier versions of all keys, for good. Needs `admin`, and nodes of 0.9.0.
+    /// Erases the earlier versions of all keys, for good. Needs `admin`.
     ///
     /// Returns the floor at once. A member has deleted its older files when `erasure.finished` in
     /// its status has reached that number.

@@ -229,11 +229,7 @@ impl<'a> Failover<'a> {
             self.waiting.remove(index);
         }
         self.is_unsure |= is_unsure;
-        // Another node may have more history. Each is asked once.
-        let needs_history = self.request.needs_history || self.request.is_plan();
-        let lacks_history = |error: &Error| needs_history && error.code() == Some("revision_gone");
         let is_of_request = match error.kind {
-            _ if lacks_history(&error) => false,
             ErrorKind::Denied => error.code() == Some("forbidden"),
             kind => kind != ErrorKind::Unavailable,
         };
@@ -255,9 +251,6 @@ impl<'a> Failover<'a> {
         }
         self.next_at = Instant::now();
         if self.round.is_empty() {
-            if self.waiting.is_empty() && self.error.as_ref().is_some_and(lacks_history) {
-                return true;
-            }
             self.next_at += self.pause;
             self.pause = (self.pause * 2).min(PAUSES.1);
         }

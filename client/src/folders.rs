@@ -171,7 +171,7 @@ impl Rollback {
         self
     }
 
-    /// Allows a point at which the prefix had no keys, so that all are deleted. Needs nodes of 0.9.0.
+    /// Allows a point at which the prefix had no keys, so that all are deleted.
     pub const fn allow_empty(mut self) -> Self {
         self.body.allow_empty = true;
         self

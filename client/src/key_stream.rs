@@ -20,7 +20,7 @@ pub(crate) struct KeyStream {
     response: Response,
     revision: u64,
     /// The lines that the node has announced, and those that have arrived.
-    announced: Option<usize>,
+    announced: usize,
     arrived: usize,
     /// What has arrived and is in no page yet, and the number of its whole lines.
     unread: BytesMut,
@@ -34,10 +34,9 @@ impl KeyStream {
         if !response.header("content-type")?.starts_with(NDJSON) {
             return None;
         }
-        let announced = response.header("conclave-count");
         Some(Self {
             revision: response.header("conclave-revision")?.parse().ok()?,
-            announced: announced.and_then(|count| count.parse().ok()),
+            announced: response.header("conclave-count")?.parse().ok()?,
             arrived: 0,
             unread: BytesMut::new(),
             unread_lines: 0,
@@ -97,7 +96,7 @@ impl KeyStream {
 
     fn end(&mut self) -> Result<()> {
         // A proxy that speaks HTTP/1.0 to the node passes on a broken stream as a whole one.
-        let lacks_lines = self.announced.is_some_and(|count| count != self.arrived);
+        let lacks_lines = self.announced != self.arrived;
         let ends_in_line = self.unread.last().is_some_and(|byte| *byte != b'\n');
         if lacks_lines || ends_in_line {
             return Err(self.broken("was cut off"));

@@ -135,7 +135,7 @@ impl Listing {
 
     /// Returns the revision that a time, an age or a revision stands for.
     async fn revision_at(&self, point: &str) -> Result<Option<u64>> {
-        // A listing's `at=` takes no age, but a diff does. That of an unused prefix has no keys.
+        // Unlike a listing's `at=`, a diff takes a revision too. That of an unused prefix has no keys.
         let readable = if is_reserved(self.prefix.as_bytes()) {
             ""
         } else {
@@ -160,7 +160,6 @@ impl Listing {
             self.revision = self.revision_at(point).await?;
             self.point = None;
         }
-        self.request.needs_history = self.revision.is_some();
         let level = self.request.cluster.shared.level;
         loop {
             let mut request = self.request.clone().query("limit", limits::PAGE_ENTRIES);

@@ -86,7 +86,6 @@ impl Acquire {
     }
 
     /// Sets the most holders that this client accepts, itself included: 1, the default, to 1,000.
-    /// Above 1, it needs nodes of 0.9.0.
     ///
     /// The first waiter gets the lock when there are fewer holders than its own limit, and than the
     /// limit of every holder. Nobody passes it.
@@ -268,8 +267,7 @@ impl Acquire {
             ttl_ms: Some(millis(self.ttl)),
             wait_ms: Some(millis(wait)),
             session: session.cloned(),
-            // A node of 0.8.0 refuses this field.
-            limit: (self.limit != 1).then_some(self.limit.into()),
+            limit: Some(self.limit.into()),
         });
         let request = self
             .cluster

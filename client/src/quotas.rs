@@ -7,7 +7,6 @@ use crate::{Conclave, QuotaInfo, Request, Result, WriteRequest};
 
 impl Conclave {
     /// Returns the quotas that can refuse a key of `prefix`: those around it, and those within it.
-    /// Needs nodes of 0.9.0.
     ///
     /// # Errors
     ///
@@ -19,7 +18,7 @@ impl Conclave {
     }
 
     /// Limits the keys that start with `prefix`. A write beyond the limit is the error
-    /// `quota_exceeded`. Needs `admin`, and nodes of 0.9.0.
+    /// `quota_exceeded`. Needs `admin`.
     ///
     /// # Errors
     ///
@@ -32,7 +31,7 @@ impl Conclave {
         WriteRequest::of(request).respond().await.map(drop)
     }
 
-    /// Removes the quota of exactly this prefix. Needs `admin`, and nodes of 0.9.0.
+    /// Removes the quota of exactly this prefix. Needs `admin`.
     ///
     /// # Errors
     ///

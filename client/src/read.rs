@@ -127,7 +127,6 @@ impl Get {
     }
 
     /// Reads the key as it was at this time, written as in RFC 3339, or at an age such as `10m`.
-    /// A node of 0.8.0 refuses an age.
     pub fn at(mut self, time: &str) -> Self {
         self.request = self.request.query("at", time);
         self

@@ -40,8 +40,6 @@ pub struct Request {
     /// The name that the request id belongs to. Nothing is sent with a token of another name.
     pub(crate) token_name: Option<TokenName>,
     is_download: bool,
-    /// The request reads a past revision, which one node may lack and another may have.
-    pub(crate) needs_history: bool,
     pub(crate) patience: Duration,
     /// The part of `timeout` for which a node may keep the request waiting, as in a lock's queue.
     pub(crate) poll_time: Duration,
@@ -71,7 +69,6 @@ impl Conclave {
             is_repeatable: method == "GET",
             token_name: None,
             is_download: false,
-            needs_history: false,
             patience: PATIENCE,
             poll_time: Duration::ZERO,
             timeout: self.shared.timeout,

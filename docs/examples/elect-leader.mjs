@@ -157,7 +157,7 @@ async function campaign(lock, limit, grant, note, signal) {
   let requestId = randomUUID();
   while (!signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
-    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session, limit: limit === 1 ? undefined : limit }; // A node of 0.8.0 refuses `limit`.
+    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session, limit };
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
     const { status, answer, failure, code } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     note('claim', failure);

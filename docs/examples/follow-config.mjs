@@ -119,8 +119,8 @@ async function listStream(node, prefix, level, signal) {
     config.set(record.key, decode(record));
     lines += 1;
   }
-  // Behind a proxy that uses HTTP/1.0, only the count shows a break. A node of 0.8.0 sends none.
-  const { 'conclave-revision': revision, 'conclave-count': count = lines } = stream.headers;
+  // Behind a proxy that uses HTTP/1.0, only the count shows a break.
+  const { 'conclave-revision': revision, 'conclave-count': count } = stream.headers;
   if (!revision || lines !== Number(count)) throw new Error('the listing is incomplete');
   return { revision: Number(revision), config };
 }

@@ -191,9 +191,7 @@ class Candidate:
 
     def _claim(self, poll_time: float, timeout: float) -> Json:
         ttl_ms, wait_ms = round(self._ttl * 1000), round(poll_time * 1000)
-        claim = {"owner": self._owner, "ttl_ms": ttl_ms, "wait_ms": wait_ms, "session": self._session}
-        if self._limit != 1:  # A node of 0.8.0 refuses this field.
-            claim["limit"] = self._limit
+        claim = {"owner": self._owner, "ttl_ms": ttl_ms, "wait_ms": wait_ms, "session": self._session, "limit": self._limit}
         # The request id keeps a repetition of the first claim from queueing behind it.
         request = post_json(target("locks", name=self._leader.lock), claim, None if self._session else self._claim_id)
         try:

@@ -256,8 +256,8 @@ def _parse_lines(response: HTTPResponse) -> Iterator[Json]:
         objects = json.loads(b"[%b]" % whole.replace(b"\n", b","))
         lines += len(objects)
         yield from objects
-    # Behind a proxy that uses HTTP/1.0, only the count shows a break. A node of 0.8.0 sends none.
-    if rest or response.length or lines != int(response.headers.get("Conclave-Count", lines)):
+    # Behind a proxy that uses HTTP/1.0, only the count shows a break.
+    if rest or response.length or lines != int(response.headers.get("Conclave-Count", "")):
         raise HTTPException("the listing has broken off")
 
 

@@ -90,8 +90,6 @@ pub struct RollbackRequest {
     /// Confirms an empty or absent `prefix`, which means all keys.
     pub all: bool,
     /// Allows a rollback to a point at which the prefix had no keys, which deletes all of them.
-    // A node of 0.8.0 refuses this field.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_empty: bool,
     /// The revision to take back as a whole.
     pub revision: Option<u64>,

@@ -92,12 +92,7 @@ pub struct LockWaiter {
     /// Time spent waiting so far.
     pub waiting_ms: u64,
     /// The most holders that this waiter accepts, itself included.
-    #[serde(default = "default_limit")]
     pub limit: u64,
-}
-
-const fn default_limit() -> u64 {
-    1
 }
 
 /// The state of a lock (`GET /api/locks/{name}`). A free lock has null fields and does not appear
@@ -111,7 +106,6 @@ pub struct LockInfo {
     /// The oldest holder.
     pub holder: Option<LockHolder>,
     /// All holders, oldest first.
-    #[serde(default)]
     pub holders: Vec<LockHolder>,
     /// How long the oldest holder has held the lock.
     pub held_ms: Option<u64>,

@@ -8,7 +8,7 @@ const BY_RESTART: &str = "one restart at a time";
 impl MemberViews<'_> {
     /// Adds differing settings to the verdict on a cluster that takes writes.
     pub(super) fn warn_of_settings(self, verdict: &mut HealthVerdict) {
-        // A node without `-env` discovers the nodes of the default, which is what 0.8.0 reports for it.
+        // A node without `-env` discovers the nodes of the default, so it agrees with one that names the default.
         let unset = match self.reporting(&|it| it.env == DEFAULT_ENV).is_empty() {
             true => "not set",
             false => DEFAULT_ENV,

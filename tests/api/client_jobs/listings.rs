@@ -136,22 +136,6 @@ async fn pages_that_were_returned_are_not_repeated_when_the_revision_is_gone() {
 }
 
 #[tokio::test]
-async fn a_past_listing_goes_on_to_a_node_that_has_its_revision() {
-    let (cluster, lacking, client) = start().await;
-    let revision = write_all(&client, 1).await;
-    write_all(&client, 2).await;
-    lacking.refuse(|line| line.contains("revision=").then_some(REVISION_GONE));
-    let addresses = format!("{},{}", lacking.address, cluster[0].http_address());
-    let client = Conclave::new(&addresses).expect("two addresses");
-    let mut listing = client.list("b/").revision(revision);
-    let page = listing.next_page().await.unwrap().unwrap();
-    assert_eq!(page.revision, revision);
-    assert_eq!(page.records[0].value, "1");
-    assert_eq!(lacking.requests("GET /api/keys").len(), 1);
-    assert!(lacking.requests("GET /api/diff").is_empty());
-}
-
-#[tokio::test]
 async fn a_command_lists_at_an_age_and_refuses_the_future() {
     let cluster = Cluster::single().await;
     for (point, status, cause) in [

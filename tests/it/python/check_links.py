@@ -21,7 +21,7 @@ RECIPES = Path(__file__).parent / "../../../docs/examples"
 RECORDS = [{"key": f"k/{it}", "value": "v", "mod_revision": 7, "content_type": "text/plain"} for it in range(3)]
 LINES = b"".join(json.dumps(it).encode() + b"\n" for it in RECORDS)
 LINE = len(LINES) // len(RECORDS)
-HEAD = b"HTTP/1.1 200 OK\r\nConnection: close\r\nConclave-Revision: 7\r\n"
+HEAD = b"HTTP/1.1 200 OK\r\nConnection: close\r\nConclave-Revision: 7\r\nConclave-Count: 3\r\n"
 
 
 @contextmanager
@@ -115,11 +115,12 @@ def check_a_large_listing_is_one_request() -> None:
 
 def check_a_broken_listing_is_read_again_in_pages() -> None:
     for broken in (
-        HEAD + b"Conclave-Count: 3\r\n\r\n" + LINES[:LINE],
+        HEAD + b"\r\n" + LINES[:LINE],
         HEAD + b"\r\n" + LINES[: LINE + 5],
         HEAD + b"Content-Length: %d\r\n\r\n" % len(LINES) + LINES[:LINE],
         HEAD + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%b\r\n" % (LINE, LINES[:LINE]),
-        b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + LINES,
+        HEAD.replace(b"Conclave-Revision", b"Other") + b"\r\n" + LINES,
+        HEAD.replace(b"Conclave-Count", b"Other") + b"\r\n" + LINES[:LINE],
     ):
         with mock_node(stream=broken) as (address, requests):
             assert len(Conclave(address).list("k/")) == len(RECORDS), broken

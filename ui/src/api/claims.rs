@@ -237,7 +237,7 @@ async fn send_call(ask: &ClaimCall) -> ClaimReply {
         // Join the queue and return at once; an event announces the grant.
         wait_ms: Some(1),
         session: ask.session.clone(),
-        limit: (ask.limit > 1).then_some(ask.limit),
+        limit: Some(ask.limit),
     };
     let body = serde_json::to_string(&options).unwrap_or_default();
     let mut request = FetchRequest::new(

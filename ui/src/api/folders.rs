@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use conclave_shared::{
-    ErrorCode, KeyPage, KeyVersion,
+    KeyPage, KeyVersion,
     api::{
         folders::{DiffPage, Usage},
         history::{ChangePage, RecordedEvent},
@@ -54,12 +54,10 @@ pub(crate) async fn usage(folder: &str) -> Result<Usage, ApiError> {
         .json()
 }
 
-/// Reads the quotas that can refuse a key of the folder. A node of 0.8.0 has none.
+/// Reads the quotas that can refuse a key of the folder.
 pub(crate) async fn quotas(folder: &str) -> Result<Vec<QuotaInfo>, ApiError> {
-    match read_current("/api/quotas?stale", folder).await {
-        Err(why) if why.code() == Some(ErrorCode::RouteNotFound) => Ok(Vec::new()),
-        reply => Ok(reply?.json::<QuotaList>()?.quotas),
-    }
+    let reply = read_current("/api/quotas?stale", folder).await?;
+    Ok(reply.json::<QuotaList>()?.quotas)
 }
 
 /// Reads the author and time of a key's last write from its record, if that write has `revision`.

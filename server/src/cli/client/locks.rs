@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use conclave_shared::{LockHolder, LockInfo, LockList};
+use conclave_shared::{LockInfo, LockList};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -55,19 +55,9 @@ pub(super) async fn list(flags: LocksFlags) -> CommandResult {
     Ok(0)
 }
 
-/// Returns all holders, the oldest first.
-pub(super) fn holders(lock: &LockInfo) -> &[LockHolder] {
-    // A node of 0.8.0 sends only `holder`.
-    if lock.holders.is_empty() {
-        lock.holder.as_slice()
-    } else {
-        &lock.holders
-    }
-}
-
 /// Returns one row for each holder.
 fn rows(lock: &LockInfo, names: NameFlags) -> impl Iterator<Item = [String; 6]> {
-    holders(lock).iter().map(move |holder| {
+    lock.holders.iter().map(move |holder| {
         [
             holder.token.to_string(),
             names.cell(Some(&holder.owner)),

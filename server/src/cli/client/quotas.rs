@@ -52,12 +52,7 @@ pub(in crate::cli) struct UsageFlags {
 pub(super) async fn usage(flags: UsageFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let (usage, quotas) = tokio::join!(cluster.usage(&flags.prefix), cluster.quotas(&flags.prefix));
-    let usage = usage?;
-    let quotas = match quotas {
-        // A cluster with a node of 0.8.0 has no quotas.
-        Err(error) if error.code() == Some("route_not_found") => Vec::new(),
-        quotas => quotas?,
-    };
+    let (usage, quotas) = (usage?, quotas?);
     if flags.json {
         let mut json = json!(usage);
         json["quotas"] = json!(quotas);

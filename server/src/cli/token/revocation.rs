@@ -62,7 +62,7 @@ async fn write_revocation(client: &Conclave, name: &str) -> conclave_client::Res
         let changed: TokenChanged = request.send().await?.json()?;
         return Ok(refusal_outcome(&changed.members_behind));
     }
-    // A plain put also works on a node of the previous release, and for the common name root.
+    // Unlike the route, a plain put also works without a token, and for the common name root.
     let value = json!({"revoked_ms": clock::wall_ms()}).to_string();
     let put = client.put(&revocation_key(name), value);
     let written = put.content_type("application/json").send().await?;

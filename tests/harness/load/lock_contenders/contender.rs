@@ -112,11 +112,8 @@ impl Contender {
                 "owner": self.owner,
                 "ttl_ms": u64::try_from(self.ttl.as_millis()).unwrap_or(0),
                 "wait_ms": WAIT_MS,
+                "limit": self.limit,
             });
-            // The previous release refuses this field.
-            if self.limit > 1 {
-                body["limit"] = json!(self.limit);
-            }
             if let Some(session) = &session {
                 body["session"] = json!(session);
             }

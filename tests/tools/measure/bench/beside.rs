@@ -25,9 +25,6 @@ const SLOWER_BELOW: f64 = 0.98;
 /// Minimum throughput of a secured cluster, as a share of an unsecured cluster's throughput.
 const SECURED_GETS: f64 = 0.75;
 const SECURED_PUTS: f64 = 0.9;
-/// Minimum ratio of a read without a level, on three nodes and on one. In 0.8.0 it asks no quorum.
-const PLAIN_GETS: f64 = 0.8;
-const PLAIN_GETS_ALONE: f64 = 0.95;
 /// A cluster is idle when its nodes use at most `REST` of CPU time during `REST_OF`. The kernel
 /// counts in steps of 10 ms.
 const REST: Duration = Duration::from_millis(10);
@@ -101,12 +98,6 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
                 SECURED_GETS
             } else {
                 SECURED_PUTS
-            };
-        } else if row.operation == BenchOp::Get("") {
-            compared.slower_below = if options.single_node {
-                PLAIN_GETS_ALONE
-            } else {
-                PLAIN_GETS
             };
         }
         println!("| {} | {} |", row.name(), compared.cells());

@@ -1,16 +1,6 @@
 //! The lock table's data: the newest list wins, and TTLs count down between polls.
 
-use conclave_shared::{LockHolder, LockInfo, LockList};
-
-/// Returns all holders, oldest first. A node of 0.8.0 sends only `holder`.
-#[must_use]
-pub fn holders(lock: &LockInfo) -> &[LockHolder] {
-    if lock.holders.is_empty() {
-        lock.holder.as_slice()
-    } else {
-        &lock.holders
-    }
-}
+use conclave_shared::{LockInfo, LockList};
 
 /// The last list and when it was read.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -70,6 +60,8 @@ impl LockTable {
 
 #[cfg(test)]
 mod tests {
+    use conclave_shared::LockHolder;
+
     use super::*;
     use crate::model::locks::words::{after_force, held_by};
 
@@ -121,15 +113,14 @@ mod tests {
     #[test]
     fn a_lock_is_described_by_all_its_holders() {
         let mut lock = list(10, 1 << 52, 1_000).locks.remove(0);
-        let one = lock.holders.remove(0);
         assert_eq!(held_by(&lock), "o");
         assert_eq!(
-            after_force(holders(&lock)),
+            after_force(&lock.holders),
             "Token 4503599627370496 is current, held by o."
         );
-        lock.holders = vec![one; 3];
+        lock.holders = vec![lock.holders[0].clone(); 3];
         assert_eq!(held_by(&lock), "o and 2 more");
-        assert_eq!(after_force(holders(&lock)), "The lock has 3 holders now.");
+        assert_eq!(after_force(&lock.holders), "The lock has 3 holders now.");
         assert_eq!(after_force(&[]), "Nobody holds the lock now.");
     }
 }

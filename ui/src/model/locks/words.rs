@@ -2,7 +2,7 @@
 
 use conclave_shared::{LockHolder, LockInfo, limits::LOCK_HOLDERS};
 
-use super::{hold::LostClaim, list::holders};
+use super::hold::LostClaim;
 use crate::model::{invisible::visible, text::grouped};
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
@@ -60,7 +60,7 @@ pub fn waiting(count: usize) -> String {
 /// Names the oldest holder, and counts the others; empty for a free lock.
 #[must_use]
 pub fn held_by(lock: &LockInfo) -> String {
-    match holders(lock) {
+    match lock.holders.as_slice() {
         [] => String::new(),
         [one] => one.owner.clone(),
         [oldest, others @ ..] => format!("{} and {} more", oldest.owner, others.len()),

@@ -7,12 +7,7 @@ use leptos::prelude::*;
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    model::{
-        address::escape,
-        failure::UserMessage,
-        invisible::visible,
-        locks::{list::holders, words::after_force},
-    },
+    model::{address::escape, failure::UserMessage, invisible::visible, locks::words::after_force},
     parts::{Button, Dialog, Field, Line, MessageLine},
 };
 
@@ -97,5 +92,5 @@ async fn release(name: &str, token: u64) -> UserMessage {
 
 fn holder_now(name: &str, list: &LockList) -> String {
     let lock = list.locks.iter().find(|lock| lock.name == name);
-    after_force(lock.map(holders).unwrap_or_default())
+    after_force(lock.map(|it| it.holders.as_slice()).unwrap_or_default())
 }

@@ -10,7 +10,7 @@ use crate::{
     model::{
         invisible::visible,
         leases::time_left,
-        locks::{list::holders, words::sharing},
+        locks::words::sharing,
         text::{ago, grouped},
     },
     parts::{Button, Fact, Icon, Line, LoadStatus, Name, Rows, Span, ViewState, WhyOff},
@@ -23,9 +23,8 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
     let all = Memo::new(move |_| {
         lock.read()
             .as_ref()
-            .map(holders)
+            .map(|it| it.holders.clone())
             .unwrap_or_default()
-            .to_vec()
     });
     let is_shared = move || all.read().len() > 1;
     let holder = move || all.read().first().cloned();
@@ -170,7 +169,8 @@ fn hand_over(lock: Memo<Option<LockInfo>>) -> RwSignal<String> {
     Effect::new(move |last: Option<Option<(u64, String)>>| {
         let last = last.flatten();
         let lock = lock.get();
-        let all = lock.as_ref().map(holders).unwrap_or_default();
+        let all = lock.as_ref().map(|it| it.holders.as_slice());
+        let all = all.unwrap_or_default();
         let (Some(LockInfo { name, .. }), [holder]) = (&lock, all) else {
             text.set(String::new());
             return all.last().map(|it| (it.token, it.owner.clone())).or(last);

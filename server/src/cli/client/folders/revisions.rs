@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_client::{ReadLevel, Request, Response};
+use conclave_client::ReadLevel;
 use conclave_shared::api::events::KeyChange;
 use conclave_shared::plan::{Difference, PlanAction, PlanSummary};
 use conclave_shared::{KeyPage, limits};
@@ -91,6 +91,10 @@ pub(in crate::cli::client) async fn run(
         .query("prefix", &folder)
         .query("limit", limits::PAGE_ENTRIES)
         .query("min_revision", now.revision);
+    // `min_revision` makes a page fresh, so only `stale` is passed on: it keeps the request on one node.
+    if connection.level == ReadLevel::Stale {
+        first = first.query("level", connection.level);
+    }
     if let Some(by) = by {
         // The node selects every label that contains the name, also one that merely claims it.
         first = first.query("client", by.lasting_part());
@@ -99,7 +103,7 @@ pub(in crate::cli::client) async fn run(
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
     let (mut request, mut open, mut is_found) = (first.clone(), None, false);
     loop {
-        let response = read_page(request, connection.level).await?;
+        let response = request.send().await?;
         let mut page: KeyEventPage<KeyChange> = response.json()?;
         is_found |= page.events.iter().any(is_selected);
         if is_json {
@@ -125,18 +129,6 @@ pub(in crate::cli::client) async fn run(
             return Ok(0);
         };
         request = first.clone().query("before", next);
-    }
-}
-
-/// Reads a page. `min_revision` makes it fresh, so only `stale` is passed on: it keeps the request on
-/// one node. A node of version 0.8.0 refuses a level.
-async fn read_page(request: Request, level: ReadLevel) -> conclave_client::Result<Response> {
-    if level != ReadLevel::Stale {
-        return request.send().await;
-    }
-    match request.clone().query("level", "stale").send().await {
-        Err(error) if error.code() == Some("invalid_argument") => request.send().await,
-        response => response,
     }
 }
 

@@ -1,7 +1,7 @@
 //! `conclave rollback`. The node makes the plan, because it has the history.
 
 use clap::Args;
-use conclave_client::{Conclave, RevisionOrTime, Rollback, RollbackResult};
+use conclave_client::{Conclave, RevisionOrTime, Rollback};
 use conclave_shared::plan::is_reserved;
 
 use super::plan_flags::PlanFlags;
@@ -55,11 +55,14 @@ pub(in crate::cli) struct RollbackFlags {
 
 impl RollbackFlags {
     fn request(&self, cluster: &Conclave, to: impl Into<RevisionOrTime>) -> Rollback {
-        let request = match (self.revision, self.folder.as_deref().unwrap_or_default()) {
+        let mut request = match (self.revision, self.folder.as_deref().unwrap_or_default()) {
             (Some(revision), _) => cluster.rollback_revision(revision),
             (None, "") => cluster.rollback("", to).all(),
             (None, folder) => cluster.rollback(folder, to),
         };
+        if self.allow_empty {
+            request = request.allow_empty();
+        }
         // Only then does the node accept the keys that an interrupted run has written.
         if self.plan.parts {
             request.part(None)
@@ -101,7 +104,10 @@ pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResu
 
 async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanReport, ToolError> {
     let (plan, when) = (&flags.plan, flags.to.as_deref().unwrap_or_default());
-    let (preview, confirm) = preview(flags, flags.request(cluster, when)).await?;
+    let preview = match flags.request(cluster, when).preview().await {
+        Err(error) if error.code() == Some("would_empty_folder") => return Err(emptying(flags)),
+        preview => preview?,
+    };
     let (Some(to), Some(seen)) = (preview.to, preview.seen) else {
         let text = "nothing was changed: the node's preview lacks its revisions";
         return Err(ToolError::new(Status::Unavailable, text));
@@ -116,35 +122,19 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
         to: Some(to),
         ..PlanReport::default()
     };
-    if let Some(folder) = &flags.folder {
-        check_emptying(flags, cluster, (folder, to), &report).await?;
+    if let Some(folder) = &flags.folder
+        && report.parts == 0
+    {
+        check_empty_plan(flags, cluster, (folder, to)).await?;
     }
     plan.check_size(&report)?;
     if plan.dry_run {
         return Ok(report);
     }
-    let request = confirm(flags.request(cluster, to).seen(seen));
+    let request = flags.request(cluster, to).seen(seen);
     let written = Box::pin(write(flags, cluster, request, (to, seen), &mut report)).await;
     written.map_err(|error| plan.with_id_advice(error))?;
     Ok(report)
-}
-
-/// Returns the preview, and what the request needs for the node to accept it. A node of 0.8.0 does
-/// not know `allow_empty`, so only a node that has asked for it gets it.
-async fn preview(
-    flags: &RollbackFlags,
-    request: Rollback,
-) -> Result<(RollbackResult, fn(Rollback) -> Rollback), ToolError> {
-    match request.preview().await {
-        Err(error) if error.code() == Some("would_empty_folder") => {
-            if !flags.allow_empty {
-                return Err(emptying(flags));
-            }
-            let preview = request.allow_empty().preview().await?;
-            Ok((preview, Rollback::allow_empty))
-        }
-        preview => Ok((preview?, std::convert::identity)),
-    }
 }
 
 fn emptying(flags: &RollbackFlags) -> ToolError {
@@ -155,20 +145,14 @@ fn emptying(flags: &RollbackFlags) -> ToolError {
     ToolError::new(Status::Data, text)
 }
 
-/// Refuses a point without keys where the node accepts it: the plan is empty, or the node is of 0.8.0.
-async fn check_emptying(
+/// Refuses a plan without writes if the folder had no keys either, because its name may be wrong.
+async fn check_empty_plan(
     flags: &RollbackFlags,
     cluster: &Conclave,
     (folder, to): (&str, u64),
-    report: &PlanReport,
 ) -> Result<(), ToolError> {
-    let restores_keys = report.summary.added + report.summary.changed > 0;
-    let may_empty = flags.allow_empty && report.parts > 0;
-    if may_empty || restores_keys || had_keys(cluster, folder, to).await? {
+    if had_keys(cluster, folder, to).await? {
         return Ok(());
-    }
-    if report.parts > 0 {
-        return Err(emptying(flags));
     }
     // An error only costs the advice: a token may be limited to the folder.
     if let Some(key) = &flags.key

@@ -154,8 +154,8 @@ fn refusal(flags: &PlanFlags, error: Error, part: &PlanPart<'_>) -> ToolError {
 /// The part of the error `condition_failed` that [`conflict`] needs.
 #[derive(Deserialize)]
 struct FailedCondition {
-    /// The index in the transaction's `if`. A node of 0.8.0 does not send it.
-    condition: Option<usize>,
+    /// The index in the transaction's `if`.
+    condition: usize,
 }
 
 /// Names the key of a failed condition. A part has one condition for each entry, in their order.
@@ -169,15 +169,9 @@ fn conflict(
         return None;
     }
     let failed: FailedCondition = serde_json::from_str(error.json()?).ok()?;
-    let change = match failed.condition {
-        Some(index) => {
-            let key = key_name::shown(&part.entries.get(index)?.key);
-            format!("`{key}`; look at that key")
-        }
-        None => "one of the keys; look at them".to_owned(),
-    };
+    let key = key_name::shown(&part.entries.get(failed.condition)?.key);
     let text = format!(
-        "{outcome}: another client has just changed {change}, and {}",
+        "{outcome}: another client has just changed `{key}`; look at that key, and {}",
         flags.advice()
     );
     Some(ToolError::new(Status::No, text))
