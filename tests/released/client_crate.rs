@@ -1,4 +1,4 @@
-//! A program written for version 0.8.0 of `conclave-client`. With its modules, it uses every public
+//! A program written for version 0.9.0 of `conclave-client`. With its modules, it uses every public
 //! item and names every type, so it does not compile after an incompatible change. Add to it, but
 //! change no line.
 
@@ -31,6 +31,7 @@ macro_rules! implement {
 mod v0_8_folders;
 mod v0_8_grants;
 mod v0_8_status;
+mod v0_9_items;
 
 implement!([Clone + Eq + Sync]: Change, Lease, Page, Queued, Record, State, Update, Written);
 implement!([Copy + Eq + Sync]: ChangeKind, ErrorKind, ReadLevel);
