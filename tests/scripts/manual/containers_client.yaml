@@ -23,7 +23,7 @@ spec:
         - {name: tools, mountPath: /tools}
   containers:
     - name: client
-      image: conclave:0.9.0
+      image: conclave:0.10.0
       env:
         - {name: PATH, value: "/usr/bin:/tools"}
       workingDir: /tools

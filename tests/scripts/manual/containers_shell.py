@@ -14,7 +14,7 @@ from pathlib import Path
 from pages import REPOSITORY, blocks
 
 IMAGE = re.findall(r"image: (\S+)", (REPOSITORY / "packaging/compose.yaml").read_text())[0]
-OLD_IMAGE, OLD_COMMIT = "conclave:0.8.0", "7773492a"
+OLD_IMAGE, OLD_COMMIT = "conclave:0.9.0", "5822dde3"
 BUSYBOX = "busybox:1.37-musl"
 COMMAND_LIMIT_S = 600
 PAGES = ("docker.md", "kubernetes.md")
