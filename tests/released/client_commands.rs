@@ -194,11 +194,20 @@ const REGISTRATIONS: &[(&str, Printed)] = &[
     ),
 ];
 
+const SHARING: &[(&str, Printed)] = &[
+    ("incr visits", Exact),
+    ("incr visits --by 5", Exact),
+    ("incr a", Exact),
+    ("lock pool --limit 2 -- echo runs", Exact),
+    ("quota set jobs/ 10", Numbers),
+    ("put jobs/1 too-large-a-value", Exact),
+    ("usage --json", Json),
+    ("quota rm jobs/", Exact),
+    ("quota rm jobs/", Exact),
+];
+
 const CLUSTER: &[(&str, Printed)] = &[
     ("format", Exact),
-    ("format 4", Exact),
-    ("format 3", Exact),
-    ("format 99", Exact),
     ("status", Numbers),
     ("status --json", Json),
     ("status -a localhost:{free} --timeout 200ms", Exact),
@@ -252,5 +261,6 @@ pub(crate) async fn facts() -> RecordedFacts {
         ("{foreign}", foreign[0].http_address()),
     ]);
     shell.record(CONDITIONS).await;
+    shell.record(SHARING).await;
     shell.facts
 }

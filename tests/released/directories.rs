@@ -1,5 +1,5 @@
 //! Data directories and a backup of a three-node cluster, written by a released server. The server
-//! under test must read them without loss, and raise them to data format 5.
+//! under test must read them without loss, and raise them to data format 6.
 //!
 //! The directories store the members' Raft addresses. So each node has a fixed, otherwise unused
 //! Raft address in 127.0.0.0/8, and only one such cluster runs at a time. HTTP addresses change on
@@ -11,7 +11,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::api::leases::{assert_format, stored_format};
-use conclave_tests::api::requests::answered;
 use conclave_tests::cluster::run::run_in;
 use conclave_tests::tools::{DONE_WITHIN, run, text};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
@@ -20,10 +19,8 @@ use serde_json::{Map, Value, json};
 use crate::recording::{self, RecordedFacts};
 use crate::turn::Turn;
 
-/// The data format in which every recorded directory and backup must end. Only a request or a day
-/// without `-keep-format` raises it further.
-pub(crate) const OPENED_FORMAT: u8 = 5;
-const NEWEST_FORMAT: u64 = 6;
+/// The data format in which every recorded directory and backup must end.
+pub(crate) const OPENED_FORMAT: u8 = 6;
 const NODES: usize = 3;
 /// Timeout for a quick operation on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
@@ -37,10 +34,11 @@ const LENGTH_SEPARATOR: &str = ".zeros-to-";
 const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
 /// Opens the directories and the backup of one release, and returns everything that is in them.
-pub(crate) async fn facts(from: &Path) -> RecordedFacts {
+/// A cluster that is being recorded runs with `flags`.
+pub(crate) async fn facts(from: &Path, flags: &[&str]) -> RecordedFacts {
     let _turn = Turn::Cluster.take().await;
     if recording::target().is_some() {
-        record(from).await;
+        record(from, flags).await;
     }
     let mut cluster = prepare().await;
     for node in cluster.nodes() {
@@ -68,7 +66,8 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
         .put("/api/keys/new", "1")
         .await
         .expect_status(201);
-    assert_switch_keeps_all(&mut cluster).await;
+    assert_lock_and_request_survive(&cluster[1], &facts["node1"]).await;
+    assert_snapshot_keeps_all(&mut cluster).await;
     drop(cluster);
     facts.insert("backup".to_owned(), restored(&from.join(BACKUP)).await);
     facts
@@ -76,15 +75,28 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
 
 /// Waits until the node has that data format, in its status and in `node.json`.
 pub(crate) async fn assert_opened_format(node: &TestNode) {
-    assert_format(node, OPENED_FORMAT.into()).await;
+    // A release that is being recorded may keep an older one.
+    if recording::target().is_none() {
+        assert_format(node, OPENED_FORMAT.into()).await;
+    }
 }
 
-/// Switches to the newest data format. Nothing may change, also after a start from a new snapshot.
-async fn assert_switch_keeps_all(cluster: &mut Cluster) {
-    // A release that is being recorded may not know that format.
-    if recording::target().is_some() {
-        return;
-    }
+/// The recorded holder still renews its lock and writes under it. The recorded request is not applied again.
+async fn assert_lock_and_request_survive(node: &TestNode, contents: &Value) {
+    let holder = &contents["locks"]["held"]["holder"];
+    let renewal = json!({"owner": "holder", "session": holder["session"], "ttl_ms": 3_600_000});
+    let renewed = node.post("/api/locks/held", &renewal.to_string()).await;
+    assert_eq!(renewed.expect_status(200).json()["token"], holder["token"]);
+    let fence = format!("held;token={}", holder["token"]);
+    let fenced = Request::put("/api/keys/fenced", "1").header("Conclave-Lock", &fence);
+    node.send(&fenced).await.expect_status(201);
+    let once = Request::put("/api/keys/once", "1").header("Idempotency-Key", "once");
+    let repeated = node.send(&once).await.expect_status(201);
+    assert_eq!(repeated.header("conclave-replayed"), Some("true"));
+}
+
+/// Nothing may change through a start from a snapshot in the new format.
+async fn assert_snapshot_keeps_all(cluster: &mut Cluster) {
     let stored = async |node: &TestNode| {
         let keys = node.get("/api/keys?limit=1000").await.expect_status(200);
         let locks = node.get("/api/locks").await.expect_status(200);
@@ -94,10 +106,7 @@ async fn assert_switch_keeps_all(cluster: &mut Cluster) {
         ]
     };
     let before = stored(&cluster[0]).await;
-    let quota = Request::put("/api/quotas?prefix=", r#"{"limit_bytes": 1000000000}"#);
-    answered(&cluster[0], quota).await;
     for node in cluster.nodes() {
-        assert_format(node, NEWEST_FORMAT).await;
         let snapshot = node.post("/api/cluster/snapshot", "").await;
         snapshot.expect_status(200);
     }
@@ -137,7 +146,9 @@ async fn tools(cluster: &Cluster) -> Value {
         }
         let recovered = fs::read(folder.join("recover/node.json")).expect("a recovered directory");
         let recovered: Value = serde_json::from_slice(&recovered).expect("JSON");
-        assert_eq!(recovered["format"], OPENED_FORMAT, "{recovered}");
+        if recording::target().is_none() {
+            assert_eq!(recovered["format"], OPENED_FORMAT, "{recovered}");
+        }
     }
     codes.into()
 }
@@ -221,13 +232,15 @@ fn lasting(value: &Value) -> Value {
     }
 }
 
-/// Restores a backup as the node's directory, which must have data format 5 before any start.
+/// Restores a backup as the node's directory, which must have data format 6 before any start.
 pub(crate) async fn restore(backup: &Path, node: &TestNode, flags: &[&str]) {
     let (from, to) = (text(backup), text(&node.data_dir()));
     let mut words = vec!["restore", "--in", &from, "--out", &to, "--id", node.name()];
     words.extend_from_slice(flags);
     run(&node.working_dir(), &words, 0).await;
-    assert_eq!(stored_format(node), u64::from(OPENED_FORMAT), "{from}");
+    if recording::target().is_none() {
+        assert_eq!(stored_format(node), u64::from(OPENED_FORMAT), "{from}");
+    }
 }
 
 /// Restores the backup into a new cluster and returns its keys and locks.
@@ -261,8 +274,12 @@ pub(crate) async fn multi_master_keys(node: &TestNode) -> Value {
 
 /// Fills a new cluster and saves its data directories. Two nodes stop cleanly;
 /// the third is killed before the last write.
-async fn record(folder: &Path) {
+async fn record(folder: &Path, flags: &[&str]) {
+    fs::create_dir_all(folder).expect("a folder for the recording");
     let mut cluster = prepare().await;
+    for node in cluster.nodes_mut() {
+        node.add_args(flags.iter().copied());
+    }
     cluster.form().await;
     fill(&cluster).await;
     fill_multi_master(&cluster).await;
@@ -279,13 +296,7 @@ async fn record(folder: &Path) {
     let backup = ["backup", "--from", &node.http_address(), "--out", BACKUP];
     let exit = run_in(&node.working_dir(), &backup, &[], DONE_WITHIN).await;
     assert_eq!(exit.status.code(), Some(0), "{exit:#?}");
-    for file in [BACKUP.to_owned(), format!("{BACKUP}.multi")] {
-        let saved = node.working_dir().join(&file);
-        // Only versions before 0.9.0 write the second file.
-        if file == BACKUP || saved.exists() {
-            fs::copy(saved, folder.join(&file)).expect("a backup");
-        }
-    }
+    fs::copy(node.working_dir().join(BACKUP), folder.join(BACKUP)).expect("a backup");
     cluster.assert_converged().await;
     let short = cluster[0].get("/api/keys/short-lived").await;
     short.expect_status(200);

@@ -31,10 +31,11 @@ async fn assert_whole(node: &TestNode) {
         (read.status == 404).then_some(()).ok_or(read.text())
     })
     .await;
-    // Only the etcd API shows the compaction. A backup's header ends with it and the lease count.
+    // Only the etcd API shows the compaction. In a backup's header, the lease count follows it.
     let backup = node.get("/api/cluster/snapshot").await.expect_status(200);
     let length = u32::from_be_bytes(*backup.body.first_chunk().expect("a header"));
-    assert!(backup.body[..8 + length as usize].ends_with(&[OPENED_FORMAT, COMPACTED, 2]));
+    let end = [OPENED_FORMAT, COMPACTED, 2, 0, 0, 0, 0, 0];
+    assert!(backup.body[..8 + length as usize].ends_with(&end));
     for (id, part) in LEASES {
         let keys = [format!("/batch-{part}"), format!("leased-{part}")];
         let shown = lease(node, id).await;

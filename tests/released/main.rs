@@ -13,8 +13,8 @@
 //! again after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=7773492a \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.8.0 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=5822dde3 \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.9.0 cargo test --test released
 //! ```
 
 #![cfg(target_os = "linux")]
@@ -94,9 +94,20 @@ async fn flags_variables_settings_and_error_codes_have_their_released_names() {
 async fn released_directories_and_backups_are_opened_whole() {
     let mut opened = Vec::new();
     for (release, folder) in recording::folders("directories") {
-        opened.push((release, directories::facts(&folder).await));
+        opened.push((release, directories::facts(&folder, &[]).await));
     }
     recording::check_each("directories", &opened);
+}
+
+#[tokio::test]
+async fn a_cluster_that_was_kept_in_format_5_is_opened_whole() {
+    // Only this release has the flag.
+    let mut folders = recording::folders("keep-format");
+    folders.retain(|(release, _)| release == "5822dde3");
+    for (release, folder) in folders {
+        let facts = directories::facts(&folder.join("keep-format"), &["-keep-format"]).await;
+        recording::check_each("keep-format", &[(release, facts)]);
+    }
 }
 
 #[tokio::test]

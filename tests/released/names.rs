@@ -24,6 +24,18 @@ const COMMANDS: &[&str] = &[
     "token create",
     "token show",
     "token revoke",
+    "token set",
+    "token list",
+    "token delete",
+    "token reissue",
+    "login",
+    "login rules",
+    "logout",
+    "whoami",
+    "incr",
+    "usage",
+    "quota",
+    "erase-history",
     "get",
     "put",
     "del",
@@ -57,7 +69,7 @@ const COMMANDS: &[&str] = &[
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 44] = [
+const SETTINGS: [(&str, &str); 45] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
@@ -82,7 +94,8 @@ const SETTINGS: [(&str, &str); 44] = [
     ("etcd-client-ca", r#""ca.pem""#),
     ("etcd-client-allow", r#"["a=admin", "b=read:"]"#),
     ("ownerless-lease-users", r#"["a", "b"]"#),
-    ("initial-format", "4"),
+    ("login", r#""login.toml""#),
+    ("keep-format", "true"),
     ("backup-dir", r#""backups""#),
     ("backup-url", r#""s3://bucket/prefix/""#),
     ("backup-every", r#""2h""#),
@@ -214,7 +227,7 @@ fn needed_by(key: &str) -> &'static [(&'static str, &'static str)] {
     match key {
         "non-voter" => &[("CONCLAVE_JOIN", "a:5")],
         "etcd-listen" => &[("CONCLAVE_ETCD_ADDR", "e:7")],
-        "etcd-client-ca" | "ownerless-lease-users" => &[("CONCLAVE_SECURE", "true")],
+        "etcd-client-ca" | "ownerless-lease-users" | "login" => &[("CONCLAVE_SECURE", "true")],
         "etcd-client-allow" => &[
             ("CONCLAVE_SECURE", "true"),
             ("CONCLAVE_ETCD_CLIENT_CA", "ca.pem"),

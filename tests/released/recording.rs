@@ -28,12 +28,13 @@ const ANSWERS: [&str; 9] = [
     "sources",
 ];
 /// The recordings of stored data, each with the first release that has it. Every later release has
-/// it too.
-const STORED_DATA: [(&str, &str); 4] = [
+/// it too, except for the last one.
+const STORED_DATA: [(&str, &str); 5] = [
     ("directories", "f80cfe8"),
     ("killed", "b4c6f4b"),
     ("healed", "8cc373a5"),
     ("marked", "bd45b54d"),
+    ("keep-format", "5822dde3"),
 ];
 const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.

@@ -39,6 +39,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     let series = ("GET /api/metrics/series?range=15m&step=1s", "", "");
     answers.ask_until(node, series, has_samples).await;
     answers.note("metrics of one node", metrics::of(&[node]).await);
+    answers.ask_all(node, SHARING).await;
     answers.into_facts()
 }
 
@@ -397,7 +398,7 @@ const HISTORY: &[RequestSpec] = &[
     ("GET /api/history?to=yesterday", "", ""),
 ];
 
-/// Leases, keys with a leading slash, and the data format.
+/// Leases, and keys with a leading slash.
 const LEASES: &[RequestSpec] = &[
     ("PUT /api/keys/%2Fearly", "", "1"),
     ("POST /api/leases", "", r#"{"ttl_ms":600000}"#),
@@ -424,9 +425,23 @@ const LEASES: &[RequestSpec] = &[
     ("POST /api/leases/8/renew", "", ""),
     ("DELETE /api/leases/7", "", ""),
     ("DELETE /api/leases/8", "", ""),
-    ("POST /api/cluster/format", "", r#"{"format":4}"#),
-    ("POST /api/cluster/format", "", r#"{"format":3}"#),
-    ("POST /api/cluster/format", "", r#"{"format":99}"#),
+];
+
+/// Counters, semaphores, quotas and erasing.
+const SHARING: &[RequestSpec] = &[
+    ("POST /api/keys/visits?add=5", "", ""),
+    ("POST /api/keys/visits?add=-2", "", ""),
+    ("POST /api/keys/a?add=1", "", ""),
+    ("POST /api/locks/pool", "", r#"{"owner":"a","limit":2}"#),
+    ("POST /api/locks/pool", "", r#"{"owner":"b","limit":2}"#),
+    ("GET /api/locks?prefix=pool", "", ""),
+    ("PUT /api/quotas/jobs/", "", r#"{"limit_bytes":10}"#),
+    ("GET /api/quotas?prefix=jobs/", "", ""),
+    ("PUT /api/keys/jobs/1", "", "more than the quota"),
+    ("DELETE /api/quotas/jobs/", "", ""),
+    ("DELETE /api/quotas/absent/", "", ""),
+    ("GET /api/login", "", ""),
+    ("POST /api/history/erase", "", ""),
 ];
 
 /// Each response lists the supported methods in `Allow`.
@@ -447,7 +462,8 @@ const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /api/cluster/members/node0/promote", "", ""),
     ("PATCH /api/cluster/transfer", "", ""),
     ("PATCH /api/cluster/snapshot", "", ""),
-    ("PATCH /api/cluster/format", "", ""),
+    ("PATCH /api/quotas", "", ""),
+    ("PATCH /api/history/erase", "", ""),
     ("PATCH /api/history", "", ""),
     ("PATCH /api/diff", "", ""),
     ("PATCH /api/rollback", "", ""),
