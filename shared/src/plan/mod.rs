@@ -6,6 +6,7 @@
 
 #[cfg(feature = "dotenv")]
 pub mod dotenv;
+pub mod export;
 mod key_sets;
 mod nested_json;
 pub mod source;

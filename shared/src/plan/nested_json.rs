@@ -219,7 +219,7 @@ fn syntax_error(file: &str, error: &serde_json::Error) -> String {
     )
 }
 
-fn without_position(error: &serde_json::Error) -> String {
+pub(super) fn without_position(error: &serde_json::Error) -> String {
     let mut message = error.to_string();
     message.truncate(message.rfind(" at line ").unwrap_or(message.len()));
     message

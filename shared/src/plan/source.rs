@@ -3,37 +3,10 @@
 //! Each of them has its own limits and messages. Only the commands read comments in JSON, and the
 //! exports of etcd and Consul.
 
+use super::export::EXPORT_FIELDS;
 use super::{JsonSlice, PlanValue};
 use crate::limits;
 
-/// The fields of an entry in an export of Conclave, etcd or Consul.
-pub const EXPORT_FIELDS: [&str; 15] = [
-    "key",
-    "key_base64",
-    "value",
-    "value_base64",
-    "value_bytes",
-    "content_type",
-    "ttl_ms",
-    "lease",
-    "flags",
-    "origin",
-    "create_revision",
-    "mod_revision",
-    "version",
-    "modified_by",
-    "modified_ms",
-];
-/// The fields that only Conclave writes.
-pub const OWN_FIELDS: [&str; 5] = [
-    "key_base64",
-    "value_base64",
-    "value_bytes",
-    "content_type",
-    "origin",
-];
-/// The fields that Conclave and etcd write, but not Consul.
-pub const REVISION_FIELDS: [&str; 3] = ["create_revision", "mod_revision", "version"];
 /// The fields of etcd's listing.
 pub const ETCD_FIELDS: [&str; 4] = ["header", "kvs", "count", "more"];
 

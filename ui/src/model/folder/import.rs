@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
-use conclave_shared::plan::source::{
-    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, is_content_type,
-};
+use conclave_shared::plan::export::{ExportEntry, ExportFormat};
+use conclave_shared::plan::source::{JsonFormat, SourceValue, is_content_type};
 use conclave_shared::plan::{JsonSlice, KeySet, dotenv, is_reserved};
 use conclave_shared::text::decode;
 
@@ -313,43 +311,16 @@ fn unused_place(source: &str) -> String {
 
 /// Reads one line of an export.
 fn exported(line: JsonSlice<'_>) -> Result<FileKey, String> {
-    let fields = line.members()?;
-    if let Some((name, _)) = fields
-        .iter()
-        .find(|(name, _)| !EXPORT_FIELDS.contains(&name.as_str()))
-    {
+    let entry = ExportEntry::of(line)?;
+    if let Some(name) = entry.unknown_field() {
         return Err(line.at(&format!("an export has no field {name:.100}")));
     }
-    let field = |name: &str| {
-        fields
-            .iter()
-            .find(|it| it.0 == name && it.1.text() != "null")
-            .map(|it| it.1)
-    };
     // Lines of etcd and Consul look similar, but are in Base64.
-    let has_any = |names: &[&str]| fields.iter().any(|it| names.contains(&it.0.as_str()));
-    if has_any(&["flags"]) || (!has_any(&OWN_FIELDS) && has_any(&REVISION_FIELDS)) {
+    if entry.recognise(false) != Ok(ExportFormat::Conclave) {
         return Err(OTHER_FORMAT.to_owned());
     }
-    let bytes = |name: &str| match (field(&format!("{name}_base64")), field(name)) {
-        (Some(_), Some(_)) if name == "value" => {
-            Err(line.at("there are two values. Remove value or value_base64"))
-        }
-        (Some(encoded), _) => BASE64_STANDARD
-            .decode(encoded.string()?.as_str())
-            .ok()
-            .ok_or_else(|| line.at(&format!("the {name} is not valid Base64"))),
-        (None, Some(text)) => text.string().map(String::into_bytes),
-        (None, None) => Err(line.at(&format!("the {name} is missing"))),
-    };
-    Ok(FileKey {
-        name: bytes("key")?,
-        value: SourceValue {
-            bytes: bytes("value")?,
-            content_type: field("content_type").map(JsonSlice::string).transpose()?,
-            is_list: false,
-            is_temporary: field("ttl_ms").is_some()
-                || field("lease").is_some_and(|it| !matches!(it.text(), "0" | "\"0\"")),
-        },
-    })
+    let shown = |key: &[u8]| format!("{:.100}", key_id::label(&key_id::of(key)));
+    let key = entry.decode(ExportFormat::Conclave, shown);
+    let (name, value) = key.map_err(|reason| line.at(&reason))?.into_source();
+    Ok(FileKey { name, value })
 }

@@ -79,6 +79,15 @@ fn an_export_keeps_bytes_types_and_subfolders() {
 }
 
 #[test]
+fn an_export_may_have_any_type_in_fields_whose_value_is_unused() {
+    let export = br#"{"key":null,"key_base64":"YQ==","value":"1","ttl_ms":"5"}
+        {"key":7,"key_base64":"Yg==","value":"2","ttl_ms":null,"lease":null}"#;
+    let keys = import(export, "").unwrap();
+    assert_eq!(lines(&keys), ["a=1 text/plain", "b=2 text/plain"]);
+    assert!(keys[b"a".as_slice()].is_temporary && !keys[b"b".as_slice()].is_temporary);
+}
+
+#[test]
 fn an_export_of_all_keys_is_imported_without_those_of_conclave() {
     let export = br#"{"key":"a","value":"1"} {"key":"conclave/b","value":"2"}"#;
     assert_eq!(lines(&import(export, "").unwrap()), ["a=1 text/plain"]);
@@ -123,7 +132,15 @@ fn other_files_are_refused_with_the_reason() {
         ),
         (
             r#"{"key":"a","mod_revision":1,"origin":"n"}"#,
-            "value is missing",
+            "line 1: `a` needs either `value` or `value_base64`",
+        ),
+        (
+            r#"{"key":"a.b","value":"","mod_revision":1,"ttl":5}"#,
+            "line 1: an export has no field ttl",
+        ),
+        (
+            r#"{"key":1,"value":"","mod_revision":1}"#,
+            "expected a string",
         ),
         (&deep, "deeper"),
     ] {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, BufReader, Read};
 
+use conclave_shared::plan::export::{ExportEntry, ExportFormat, ImportedKey};
 use conclave_shared::plan::source::ETCD_FIELDS;
 use conclave_shared::text::decode;
 use encoding_rs::{Encoding, UTF_8};
@@ -13,7 +14,7 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, V
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 
-use super::entry::{ExportEntry, ExportFormat, ImportedKey};
+use crate::cli::client::key_name;
 
 /// The advice for an input that is not JSON at all.
 pub(in crate::cli::client) const USE_APPLY: &str =
@@ -191,7 +192,7 @@ impl EntryReader<'_> {
         let format = self
             .format
             .map_or_else(|| entry.recognise(self.is_list), Ok)?;
-        let key = entry.decode(format)?;
+        let key = entry.decode(format, key_name::shown)?;
         for warning in &key.warnings {
             *self.totals.key_warnings.entry(warning).or_default() += 1;
         }

@@ -1,7 +1,6 @@
 //! `conclave import`: checks the whole input while it turns it into operations in a temporary file,
 //! and then sends them in transactions.
 
-mod entry;
 mod formats;
 mod transactions;
 mod unchanged;
@@ -15,13 +14,14 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::RECORD_KEYS;
 use conclave_shared::limits;
+use conclave_shared::plan::export::{ExportFormat, ImportedKey};
 use conclave_shared::plan::source::is_content_type;
 use xxhash_rust::xxh3::xxh3_64;
 
-use self::entry::ImportedKey;
 use self::transactions::{ImportTransactions, json_of};
 use super::connection::{ClusterFlags, GuardFlags};
 use super::keys::open_input;
@@ -30,7 +30,6 @@ use super::{CommandResult, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
-pub(super) use self::entry::ExportFormat;
 pub(super) use self::formats::{USE_APPLY, read, shorten};
 
 pub(super) const HELP: &str = "\
@@ -47,12 +46,25 @@ Exit codes: 0 done, 64 invalid command line, 65 invalid input (nothing was writt
 66 no such file, 69 no node or no leader, 74 no space, 75 the outcome is unknown, 77 refused,
 78 invalid -c file.";
 
+fn format_parser() -> impl TypedValueParser<Value = ExportFormat> {
+    let programs = PossibleValuesParser::new([
+        PossibleValue::new("conclave").help("conclave export"),
+        PossibleValue::new("etcd").help("etcdctl get \"\" --prefix -w json"),
+        PossibleValue::new("consul").help("consul kv export"),
+    ]);
+    programs.map(|name| match name.as_str() {
+        "etcd" => ExportFormat::Etcd,
+        "consul" => ExportFormat::Consul,
+        _ => ExportFormat::Conclave,
+    })
+}
+
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ImportFlags {
     /// The export, or - for standard input.
     file: PathBuf,
     /// The program that wrote the export [default: recognised from its content].
-    #[arg(long, value_name = "PROGRAM")]
+    #[arg(long, value_name = "PROGRAM", value_parser = format_parser())]
     from: Option<ExportFormat>,
     /// Put this before every key.
     #[arg(

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_shared::limits;
+use conclave_shared::plan::export::ExportFormat;
 use conclave_shared::plan::source::SourceValue;
 use conclave_shared::plan::{KeySet, is_reserved};
 use conclave_shared::syntax::merge_conflict;
@@ -32,7 +33,7 @@ use self::collector::{KeyCollector, SOURCE_BYTES};
 use self::error::SourceError;
 use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
-use super::import::{self, ExportFormat};
+use super::import;
 use super::keys::open_input;
 use super::say;
 use crate::cli::tool::{Status, ToolError};
@@ -220,12 +221,8 @@ fn read_export(
     keys: &mut KeyCollector<'_>,
 ) -> Result<(), SourceError> {
     let read = import::read(text.as_bytes(), format, &mut |entry| {
-        let value = SourceValue {
-            content_type: entry.content_type,
-            is_temporary: entry.has_lease || entry.ttl_ms.is_some(),
-            ..SourceValue::plain(entry.value)
-        };
-        keys.add_exported(&entry.key, value)
+        let (key, value) = entry.into_source();
+        keys.add_exported(&key, value)
             .map_err(SourceError::into_message)
     });
     // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.

@@ -4,38 +4,80 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use clap::ValueEnum;
-use conclave_shared::plan::source::{EXPORT_FIELDS, OWN_FIELDS, REVISION_FIELDS};
 use serde::de::{Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use crate::cli::client::key_name;
+use super::JsonSlice;
+use super::nested_json::without_position;
+use super::source::SourceValue;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli::client) enum ExportFormat {
-    /// conclave export
+/// The fields of an entry in an export of Conclave, etcd or Consul.
+pub(super) const EXPORT_FIELDS: [&str; 15] = [
+    "key",
+    "key_base64",
+    "value",
+    "value_base64",
+    "value_bytes",
+    "content_type",
+    "ttl_ms",
+    "lease",
+    "flags",
+    "origin",
+    "create_revision",
+    "mod_revision",
+    "version",
+    "modified_by",
+    "modified_ms",
+];
+/// The fields that only Conclave writes.
+const OWN_FIELDS: [&str; 5] = [
+    "key_base64",
+    "value_base64",
+    "value_bytes",
+    "content_type",
+    "origin",
+];
+/// The fields that Conclave and etcd write, but not Consul.
+const REVISION_FIELDS: [&str; 3] = ["create_revision", "mod_revision", "version"];
+
+/// The program that wrote an export.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExportFormat {
     Conclave,
-    /// etcdctl get "" --prefix -w json
     Etcd,
-    /// consul kv export
     Consul,
 }
 
 /// A key of the input.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::cli::client) struct ImportedKey {
-    pub(in crate::cli::client) key: Vec<u8>,
-    pub(in crate::cli::client) value: Vec<u8>,
-    pub(in crate::cli::client) content_type: Option<String>,
-    pub(in crate::cli::client) ttl_ms: Option<u64>,
-    pub(in crate::cli::client) has_lease: bool,
+pub struct ImportedKey {
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+    pub content_type: Option<String>,
+    /// `u64::MAX` if the TTL is not a whole number. Only an import needs its value, and refuses that one.
+    pub ttl_ms: Option<u64>,
+    pub has_lease: bool,
     /// Each one continues the words "3 of the keys".
-    pub(super) warnings: Vec<&'static str>,
+    pub warnings: Vec<&'static str>,
 }
 
-#[derive(Default)]
-pub(super) struct ExportEntry {
+impl ImportedKey {
+    /// Returns the name and the value for a plan.
+    #[must_use]
+    pub fn into_source(self) -> (Vec<u8>, SourceValue) {
+        let value = SourceValue {
+            content_type: self.content_type,
+            is_temporary: self.has_lease || self.ttl_ms.is_some(),
+            ..SourceValue::plain(self.value)
+        };
+        (self.key, value)
+    }
+}
+
+/// An entry as the commands and the dashboard read it, before its format is known.
+#[derive(Debug, Default)]
+pub struct ExportEntry {
     key: String,
     key_base64: Option<String>,
     value: Option<String>,
@@ -45,11 +87,30 @@ pub(super) struct ExportEntry {
     has_lease: bool,
     /// The entry's names out of [`EXPORT_FIELDS`].
     fields: Vec<&'static str>,
+    unknown_field: Option<String>,
     warnings: Vec<&'static str>,
 }
 
 impl ExportEntry {
-    pub(super) const fn has_value(&self) -> bool {
+    /// Reads one entry of a file.
+    ///
+    /// # Errors
+    ///
+    /// If the value is not an entry. The message starts with its line.
+    pub fn of(json: JsonSlice<'_>) -> Result<Self, String> {
+        // The error may quote a string of any length.
+        serde_json::from_slice(json.text().as_bytes())
+            .map_err(|error| json.at(&format!("{:.200}", without_position(&error))))
+    }
+
+    /// Returns the first field that no export has.
+    #[must_use]
+    pub fn unknown_field(&self) -> Option<&str> {
+        self.unknown_field.as_deref()
+    }
+
+    #[must_use]
+    pub const fn has_value(&self) -> bool {
         self.value.is_some() || self.value_base64.is_some()
     }
 
@@ -64,7 +125,11 @@ impl ExportEntry {
     }
 
     /// Returns the program that has written this entry, whether it stands in a list or on a line.
-    pub(super) fn recognise(&self, is_in_list: bool) -> Result<ExportFormat, String> {
+    ///
+    /// # Errors
+    ///
+    /// If the fields fit several programs.
+    pub fn recognise(&self, is_in_list: bool) -> Result<ExportFormat, String> {
         let key = &self.key;
         let has_revisions = self.has_any(&REVISION_FIELDS);
         let is_own = self.has_any(&OWN_FIELDS);
@@ -89,7 +154,16 @@ impl ExportEntry {
         }
     }
 
-    pub(super) fn decode(mut self, format: ExportFormat) -> Result<ImportedKey, String> {
+    /// Returns the key and its value. `shown` spells a key for a message.
+    ///
+    /// # Errors
+    ///
+    /// If the entry is not valid in this format.
+    pub fn decode(
+        mut self,
+        format: ExportFormat,
+        shown: fn(&[u8]) -> String,
+    ) -> Result<ImportedKey, String> {
         let base64 = |what: &str, text: &str| {
             BASE64_STANDARD
                 .decode(text)
@@ -112,7 +186,7 @@ impl ExportEntry {
             (ExportFormat::Etcd, None) => base64("the key", &self.key)?,
             (ExportFormat::Conclave | ExportFormat::Consul, None) => self.key.into_bytes(),
         };
-        let key = key_name::shown(&bytes);
+        let key = shown(&bytes);
         let what = format!("the value of `{key}`");
         let value = match (format, self.value, self.value_base64) {
             (ExportFormat::Conclave, Some(text), None) => text.into_bytes(),
@@ -149,16 +223,20 @@ impl<'de> Visitor<'de> for ExportEntry {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
         let is_set = |json: Box<RawValue>| !matches!(json.get(), "0" | "\"0\"" | "null");
+        let mut key: Option<Box<RawValue>> = None;
         while let Some(name) = fields.next_key::<String>()? {
             let known = EXPORT_FIELDS.into_iter().find(|it| *it == name);
             match known {
                 Some(name) if self.has_any(&[name]) => return Err(A::Error::duplicate_field(name)),
-                Some("key") => self.key = fields.next_value()?,
+                Some("key") => key = fields.next_value()?,
                 Some("key_base64") => self.key_base64 = fields.next_value()?,
                 Some("value") => self.value = fields.next_value()?,
                 Some("value_base64") => self.value_base64 = fields.next_value()?,
                 Some("content_type") => self.content_type = fields.next_value()?,
-                Some("ttl_ms") => self.ttl_ms = fields.next_value()?,
+                Some("ttl_ms") => {
+                    let ttl: Option<Box<RawValue>> = fields.next_value()?;
+                    self.ttl_ms = ttl.map(|it| it.get().parse().unwrap_or(u64::MAX));
+                }
                 Some("lease") => self.has_lease = is_set(fields.next_value()?),
                 Some("flags") => {
                     self.warn_if(is_set(fields.next_value()?), "lose their Consul flags")
@@ -166,12 +244,19 @@ impl<'de> Visitor<'de> for ExportEntry {
                 _ => {
                     fields.next_value::<IgnoredAny>()?;
                     self.warn_if(known.is_none(), "lose unknown fields; an import stores key, key_base64, value, value_base64, content_type and ttl_ms");
+                    if known.is_none() {
+                        self.unknown_field.get_or_insert(name);
+                    }
                 }
             }
             self.fields.extend(known);
         }
-        if !self.has_any(&["key"]) && self.key_base64.is_none() {
-            return Err(A::Error::missing_field("key"));
+        match key.map(|it| serde_json::from_slice(it.get().as_bytes())) {
+            Some(Ok(text)) => self.key = text,
+            // Beside `key_base64`, the key is only for display.
+            _ if self.key_base64.is_some() => {}
+            Some(Err(error)) => return Err(A::Error::custom(without_position(&error))),
+            None => return Err(A::Error::missing_field("key")),
         }
         Ok(self)
     }
