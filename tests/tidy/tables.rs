@@ -224,7 +224,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("hyper_util", &["http", "etcd", "outbound"]),
     ("object_store", &["bucket"]),
     ("webpki_roots", &["security"]),
-    ("yasna", &["security"]),
+    ("x509_parser", &["security"]),
     ("rcgen", &["security"]),
     ("rustls", &["security"]),
     ("rustls_pki_types", &["security"]),

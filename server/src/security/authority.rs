@@ -22,7 +22,7 @@ use rustls_pki_types::{
     CertificateDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime,
 };
 
-use super::certificate_fields::{CertificateFields, split_signature};
+use super::certificate_fields::{CertificateFields, is_certificate};
 use super::{crypto, files};
 
 /// The certificates of one PEM file. Each of them is trusted.
@@ -45,7 +45,7 @@ pub(super) fn certificates_in(pem: &str) -> io::Result<Vec<CertificateDer<'stati
     let pem = pem.replace("-----BEGIN", "\n-----BEGIN");
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     all.ok()
-        .filter(|all| !all.is_empty() && all.iter().all(|it| split_signature(it).is_some()))
+        .filter(|all| !all.is_empty() && all.iter().all(|it| is_certificate(it)))
         .ok_or_else(|| files::invalid("the file contains no PEM certificate, or a damaged one"))
 }
 
@@ -117,25 +117,24 @@ impl AuthorityVerifier {
         }
     }
 
-    /// Checks that a trusted certificate without name constraints has signed `shown` directly.
-    fn check_issuer(&self, shown: &[u8], fields: &CertificateFields) -> Result<(), Error> {
-        let (signed, signature) = split_signature(shown).ok_or(CertificateError::BadEncoding)?;
+    /// Checks that a trusted certificate without name constraints has signed `fields` directly.
+    fn check_issuer(&self, fields: &CertificateFields) -> Result<(), Error> {
+        let (signed, signature) = (&fields.signed_bytes, &fields.signature);
         let algorithms = self.algorithms.all.iter();
-        let named = algorithms.filter(|it| *it.signature_alg_id() == *fields.algorithm.value());
+        let named = algorithms.filter(|it| *it.signature_alg_id() == *fields.algorithm);
         if named.clone().next().is_none() {
             return Err(CertificateError::UnsupportedSignatureAlgorithmContext {
-                signature_algorithm_id: fields.algorithm.value().to_vec(),
+                signature_algorithm_id: fields.algorithm.clone(),
                 supported_algorithms: Vec::new(),
             }
             .into());
         }
         let is_signed = self.client_issuers.iter().any(|issuer| {
-            let may_sign = webpki::anchor_from_trusted_cert(issuer).is_ok_and(|it| {
-                *it.subject == *fields.issuer.value() && it.name_constraints.is_none()
-            });
+            let may_sign = webpki::anchor_from_trusted_cert(issuer)
+                .is_ok_and(|it| *it.subject == *fields.issuer && it.name_constraints.is_none());
             may_sign
                 && CertificateFields::of(issuer)
-                    .is_some_and(|it| has_signed(&it, named.clone(), &signed, &signature))
+                    .is_some_and(|it| has_signed(&it, named.clone(), signed, signature))
         });
         Ok(is_signed
             .then_some(())
@@ -191,7 +190,7 @@ impl ClientCertVerifier for AuthorityVerifier {
                 return Err(CertificateError::InvalidPurpose.into());
             }
         } else if let Some(fields) = version_1(shown) {
-            self.check_issuer(shown, &fields)?;
+            self.check_issuer(&fields)?;
             check_dates(&fields, now)?;
         } else {
             self.standard

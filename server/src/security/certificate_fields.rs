@@ -1,18 +1,23 @@
-//! Reads the fields of an X.509 certificate (RFC 5280, 4.1) that rustls does not give out.
+//! The fields of an X.509 certificate (RFC 5280, 4.1) that rustls does not give out.
+//!
+//! x509-parser reads them. It skips some damage silently, so this module checks for that damage.
 
+use encoding_rs::UTF_16BE;
 use rustls_pki_types::CertificateDer;
-use yasna::models::TaggedDerValue;
-use yasna::tags::{TAG_BMPSTRING, TAG_UTCTIME};
-use yasna::{ASN1Result, BERReader, Tag};
+use x509_parser::asn1_rs::{Any, FromDer, Oid, Sequence, Set, Tag, ToDer as _};
+use x509_parser::certificate::X509CertificateParser;
+use x509_parser::extensions::{BasicConstraints, ExtendedKeyUsage, X509Extension};
+use x509_parser::nom::{IResult, Parser as _};
+use x509_parser::oid_registry::{OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_EXTENDED_KEY_USAGE};
+use x509_parser::time::ASN1Time;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// The object identifier of the attribute `CN`.
-const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
-const BASIC_CONSTRAINTS: [u64; 4] = [2, 5, 29, 19];
-const EXTENDED_KEY_USAGE: [u64; 4] = [2, 5, 29, 37];
-/// `clientAuth` and `anyExtendedKeyUsage`.
-const CLIENT_USAGES: [&[u64]; 2] = [&[1, 3, 6, 1, 5, 5, 7, 3, 2], &[2, 5, 29, 37, 0]];
+/// Serial number, algorithm, issuer, validity, subject and key.
+const VERSION_1_PARTS: usize = 6;
+/// The tag of a text in UTF-16.
+const BMP_STRING: u8 = 0x1e;
 
-/// The signed part of a certificate. Reading it verifies nothing.
+/// Reading a certificate verifies nothing.
 pub(super) struct CertificateFields {
     /// Version 1 has no extensions, so nothing in it can restrict its use.
     pub(super) is_version_1: bool,
@@ -22,25 +27,21 @@ pub(super) struct CertificateFields {
     pub(super) is_self_issued: bool,
     /// No extended key usage excludes clients.
     pub(super) is_for_clients: bool,
-    pub(super) algorithm: TaggedDerValue,
-    pub(super) issuer: TaggedDerValue,
+    /// The algorithm and the issuer are DER without the outer header, as in rustls.
+    pub(super) algorithm: Vec<u8>,
+    pub(super) issuer: Vec<u8>,
     /// The first and the last second of the validity, since 1970.
     pub(super) validity: (u64, u64),
     pub(super) common_name: Option<String>,
     /// `SubjectPublicKeyInfo`, as DER.
     pub(super) public_key: Vec<u8>,
+    pub(super) signed_bytes: Vec<u8>,
+    pub(super) signature: Vec<u8>,
 }
 
-/// Returns the signed bytes of a certificate, and their signature.
-pub(super) fn split_signature(certificate: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
-    let parts = yasna::parse_der(certificate, |reader| {
-        reader.read_sequence(|parts| {
-            let signed = parts.next().read_der()?;
-            let _algorithm = parts.next().read_der()?;
-            Ok((signed, parts.next().read_bitvec_bytes()?.0))
-        })
-    });
-    parts.ok()
+/// Checks only the outer structure, so that one unusual certificate does not spoil a whole bundle.
+pub(super) fn is_certificate(bytes: &[u8]) -> bool {
+    matches!(parts_of(bytes).as_deref(), Some([_, _, signature]) if signature.tag() == Tag::BitString)
 }
 
 /// Returns the certificate of a chain whose validity ends first.
@@ -50,104 +51,100 @@ pub(super) fn first_to_expire(chain: &[CertificateDer<'_>]) -> Option<Certificat
 }
 
 impl CertificateFields {
-    pub(super) fn of(certificate: &[u8]) -> Option<Self> {
-        yasna::parse_der(&split_signature(certificate)?.0, Self::read).ok()
+    pub(super) fn of(bytes: &[u8]) -> Option<Self> {
+        let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+        let certificate = whole(parser.parse(bytes))?;
+        let (subject, validity) = (certificate.subject(), certificate.validity());
+        // The library skips a damaged attribute and those after it, so an earlier name would count.
+        if encode_name(subject)? != subject.as_raw() {
+            return None;
+        }
+        let signed_bytes = certificate.tbs_certificate.as_ref();
+        let parts = parts_of(signed_bytes)?;
+        // The serial number is the first integer, because the version has a tag of its own.
+        let mut after_serial = parts
+            .iter()
+            .skip_while(|it| it.tag() != Tag::Integer)
+            .skip(1);
+        // Unreadable extensions allow nothing.
+        let (is_authority, is_for_clients) = rights(certificate.extensions()).unwrap_or_default();
+        let seconds = |time: ASN1Time| time.timestamp().max(0).cast_unsigned();
+        Some(Self {
+            is_version_1: parts.len() == VERSION_1_PARTS,
+            is_authority,
+            is_self_issued: certificate.issuer().as_raw() == subject.as_raw(),
+            is_for_clients,
+            algorithm: after_serial.next()?.data.to_vec(),
+            issuer: after_serial.next()?.data.to_vec(),
+            validity: (seconds(validity.not_before), seconds(validity.not_after)),
+            // Of several common names, etcd uses the last.
+            common_name: subject.iter_common_name().last().and_then(text_of),
+            public_key: certificate.public_key().raw.to_vec(),
+            signed_bytes: signed_bytes.to_vec(),
+            signature: certificate.signature_value.data.to_vec(),
+        })
     }
+}
 
-    fn read(reader: BERReader<'_, '_>) -> ASN1Result<Self> {
-        reader.read_sequence(|parts| {
-            let version =
-                parts.read_optional(|it| it.read_tagged(Tag::context(0), |it| it.read_u8()))?;
-            let _serial = parts.next().read_der()?;
-            let algorithm = parts.next().read_tagged_der()?;
-            let issuer = parts.next().read_tagged_der()?;
-            let validity = parts
-                .next()
-                .read_sequence(|it| Ok((seconds(it.next())?, seconds(it.next())?)))?;
-            let subject = parts.next().read_der()?;
-            let mut fields = Self {
-                is_version_1: version.is_none(),
-                is_authority: false,
-                is_self_issued: yasna::parse_der(&subject, |it| it.read_tagged_der())? == issuer,
-                is_for_clients: true,
-                algorithm,
-                issuer,
-                validity,
-                common_name: yasna::parse_der(&subject, last_common_name)?,
-                public_key: parts.next().read_der()?,
-            };
-            while let Some(part) = parts.read_optional(|it| it.read_tagged_der())? {
-                fields.is_version_1 = false;
-                if part.tag() == Tag::context(3) {
-                    let read = yasna::parse_der(part.value(), |all| {
-                        all.read_sequence_of(|it| fields.read_extension(it))
-                    });
-                    // Unreadable extensions allow nothing.
-                    fields.is_authority &= read.is_ok();
-                    fields.is_for_clients &= read.is_ok();
-                }
+/// Returns a parsed value, unless bytes follow it.
+fn whole<T, E>(parsed: IResult<&[u8], T, E>) -> Option<T> {
+    let (rest, value) = parsed.ok()?;
+    rest.is_empty().then_some(value)
+}
+
+fn parts_of(sequence: &[u8]) -> Option<Vec<Any<'_>>> {
+    whole(Vec::from_der(sequence))
+}
+
+/// Returns whether the extensions make an authority, and whether they allow a client.
+fn rights(extensions: &[X509Extension<'_>]) -> Option<(bool, bool)> {
+    let (mut is_authority, mut is_for_clients) = (false, true);
+    for extension in extensions {
+        if extension.oid == OID_X509_EXT_BASIC_CONSTRAINTS {
+            is_authority = whole(BasicConstraints::from_der(extension.value))?.ca;
+            // The library also takes other spellings of `TRUE` than the one of DER.
+            if is_authority && !matches!(extension.value, [0x30, _, 1, 1, 0xff, ..]) {
+                return None;
             }
-            Ok(fields)
-        })
-    }
-
-    fn read_extension(&mut self, extension: BERReader<'_, '_>) -> ASN1Result<()> {
-        extension.read_sequence(|parts| {
-            let id = parts.next().read_oid()?;
-            let _is_critical = parts.read_optional(|it| it.read_bool())?;
-            let value = parts.next().read_bytes()?;
-            if *id.components() == BASIC_CONSTRAINTS {
-                self.is_authority = yasna::parse_der(&value, has_ca_flag)?;
-            } else if *id.components() == EXTENDED_KEY_USAGE {
-                let usages =
-                    yasna::parse_der(&value, |all| all.collect_sequence_of(|it| it.read_oid()))?;
-                self.is_for_clients &= usages
-                    .iter()
-                    .any(|it| CLIENT_USAGES.contains(&&it.components()[..]));
+        } else if extension.oid == OID_X509_EXT_EXTENDED_KEY_USAGE {
+            // The library does not check the tags of this list.
+            let list: Vec<Oid<'_>> = whole(Vec::from_der(extension.value))?;
+            if list.to_der_vec().ok()? != extension.value {
+                return None;
             }
-            Ok(())
-        })
+            let usage = whole(ExtendedKeyUsage::from_der(extension.value))?;
+            is_for_clients &= usage.client_auth || usage.any;
+        }
     }
+    Some((is_authority, is_for_clients))
 }
 
-fn has_ca_flag(constraints: BERReader<'_, '_>) -> ASN1Result<bool> {
-    constraints.read_sequence(|parts| {
-        let flag = parts.read_optional(|it| it.read_bool())?;
-        let _path_length = parts.read_optional(|it| it.read_der())?;
-        Ok(flag == Some(true))
-    })
+/// Returns the DER of the attributes that the library has read.
+fn encode_name(name: &X509Name<'_>) -> Option<Vec<u8>> {
+    let mut groups = Vec::new();
+    for group in name.iter() {
+        let mut attributes = Vec::new();
+        for attribute in group.iter() {
+            let mut pair = attribute.attr_type().to_der_vec().ok()?;
+            attribute.attr_value().write_der(&mut pair).ok()?;
+            attributes.push(Sequence::new(pair.into()).to_der_vec().ok()?);
+        }
+        attributes.sort();
+        Set::new(attributes.concat().into())
+            .write_der(&mut groups)
+            .ok()?;
+    }
+    Sequence::new(groups.into()).to_der_vec().ok()
 }
 
-fn seconds(reader: BERReader<'_, '_>) -> ASN1Result<u64> {
-    let seconds = if reader.lookahead_tag()? == TAG_UTCTIME {
-        reader.read_utctime()?.datetime().unix_timestamp()
-    } else {
-        reader.read_generalized_time()?.datetime().unix_timestamp()
-    };
-    Ok(seconds.max(0).cast_unsigned())
-}
-
-/// Of several common names, etcd uses the last.
-fn last_common_name(subject: BERReader<'_, '_>) -> ASN1Result<Option<String>> {
-    let mut name = None;
-    subject.read_sequence_of(|group| {
-        group.read_set_of(|attribute| {
-            attribute.read_sequence(|parts| {
-                let is_name = *parts.next().read_oid()?.components() == COMMON_NAME;
-                let value = parts.next();
-                let text = if value.lookahead_tag()? == TAG_BMPSTRING {
-                    Some(value.read_bmp_string()?)
-                } else {
-                    String::from_utf8(value.read_tagged_der()?.value().to_vec()).ok()
-                };
-                if is_name {
-                    name = text;
-                }
-                Ok(())
-            })
-        })
-    })?;
-    Ok(name)
+/// The library's `as_str` refuses `BMPString` and `TeletexString`, which older authorities write.
+fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let value = attribute.attr_value();
+    if value.header.raw_tag() != Some(&[BMP_STRING]) {
+        return String::from_utf8(value.data.to_vec()).ok();
+    }
+    let text = UTF_16BE.decode_without_bom_handling_and_without_replacement(value.data);
+    text.map(String::from)
 }
 
 #[cfg(test)]
@@ -172,6 +169,153 @@ mod tests {
                 damaged[at] = byte;
                 drop(CertificateFields::of(&damaged));
             }
+        }
+    }
+
+    const VERSION_3: &[u8] = b"\xa0\x03\x02\x01\x02";
+    const UTF8: u8 = 0x0c;
+
+    fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+        let mut bytes = Sequence::new(parts.concat().into()).to_der_vec().unwrap();
+        bytes[0] = tag;
+        bytes
+    }
+
+    fn common_name(tag: u8, text: &[u8]) -> Vec<u8> {
+        der(0x30, &[b"\x06\x03\x55\x04\x03", &der(tag, &[text])])
+    }
+
+    /// Returns the extension `2.5.29.id`.
+    fn extension(id: u8, value: &[u8]) -> Vec<u8> {
+        der(0x30, &[&[6, 3, 0x55, 0x1d, id], &der(0x04, &[value])])
+    }
+
+    /// The parts of a certificate that is its own issuer, and has no real key or signature.
+    struct Sample<'a> {
+        version: &'a [u8],
+        serial: &'a [u8],
+        validity: [&'a str; 2],
+        name: &'a [&'a [u8]],
+        extensions: Option<&'a [&'a [u8]]>,
+    }
+
+    const PLAIN: Sample<'_> = Sample {
+        version: VERSION_3,
+        serial: &[1],
+        validity: ["700101000000Z", "40960101000000Z"],
+        name: &[],
+        extensions: None,
+    };
+
+    impl Sample<'_> {
+        fn read(&self) -> Option<CertificateFields> {
+            let (algorithm, bits) = (b"\x30\x05\x06\x03\x2b\x65\x70", b"\x03\x02\x00\x01");
+            let [first, last] = self
+                .validity
+                .map(|it| der(if it.len() == 13 { 0x17 } else { 0x18 }, &[it.as_bytes()]));
+            let (serial, name) = (der(0x02, &[self.serial]), der(0x30, self.name));
+            let (validity, key) = (der(0x30, &[&first, &last]), der(0x30, &[algorithm, bits]));
+            let extensions = self.extensions.map(|all| der(0xa3, &[&der(0x30, all)]));
+            let start = [self.version, &serial, algorithm, &name, &validity, &name].concat();
+            let signed = der(0x30, &[&start, &key, &extensions.unwrap_or_default()]);
+            CertificateFields::of(&der(0x30, &[&signed, algorithm, bits]))
+        }
+    }
+
+    fn name_of(name: &[&[u8]]) -> Option<String> {
+        Sample { name, ..PLAIN }.read()?.common_name
+    }
+
+    #[test]
+    fn unusual_serial_numbers_and_dates_are_read() {
+        for serial in [&[0][..], &[0xff], &[0, 0, 1], &[0x7f; 40]] {
+            let fields = Sample { serial, ..PLAIN }.read().unwrap();
+            assert_eq!(fields.validity, (0, 67_090_118_400));
+        }
+        // Go writes the year 1 for a date that was not set.
+        for first in ["00010101000000Z", "500101000000Z"] {
+            let validity = [first, "99991231235959Z"];
+            let fields = Sample { validity, ..PLAIN }.read().unwrap();
+            assert_eq!(fields.validity, (0, 253_402_300_799));
+        }
+    }
+
+    #[test]
+    fn the_last_common_name_counts_in_any_string_type() {
+        let root = der(0x31, &[&common_name(UTF8, b"root")]);
+        let (printable, teletex, universal, bmp) = (0x13, 0x14, 0x1c, 0x1e);
+        for (tag, text, wanted) in [
+            (UTF8, "zoë".as_bytes(), Some("zoë")),
+            (printable, b"*.a_b", Some("*.a_b")),
+            (teletex, b"app", Some("app")),
+            (teletex, b"zo\xeb", None),
+            (universal, b"\0\0\0a", Some("\0\0\0a")),
+            (bmp, b"\0z\0o\0\xeb", Some("zoë")),
+            (bmp, b"\0z\0o\x01", None),
+        ] {
+            let last = der(0x31, &[&common_name(tag, text)]);
+            assert_eq!(name_of(&[&root, &last]).as_deref(), wanted);
+        }
+        // etcd's `--auto-tls` writes no common name.
+        assert_eq!(PLAIN.read().unwrap().common_name, None);
+    }
+
+    #[test]
+    fn a_damaged_subject_has_no_name() {
+        let (root, app) = (common_name(UTF8, b"root"), common_name(UTF8, b"app"));
+        let (cut_off, unsorted) = (&app[..app.len() - 1], der(0x31, &[&root, &app]));
+        assert_eq!(name_of(&[&der(0x31, &[&app, &root])]).unwrap(), "root");
+        assert_eq!(name_of(&[&unsorted]), None);
+        assert_eq!(name_of(&[&der(0x31, &[&root, cut_off])]), None);
+        assert_eq!(
+            name_of(&[&der(0x31, &[&root]), &der(0x31, &[cut_off])]),
+            None
+        );
+    }
+
+    #[test]
+    fn only_readable_extensions_give_rights() {
+        let authority = extension(19, b"\x30\x03\x01\x01\xff");
+        let usage = |last| extension(37, &[0x30, 10, 6, 8, 0x2b, 6, 1, 5, 5, 7, 3, last]);
+        let (server, client) = (usage(1), usage(2));
+        for (all, wanted) in [
+            (&[&authority[..], &client][..], (true, true)),
+            (&[&extension(17, b"a damaged host name")], (false, true)),
+            (&[&server], (false, false)),
+            (&[&extension(19, b"\x30\x03\x01\x01\x01")], (false, false)),
+            (
+                &[&extension(37, b"\x30\x06\x04\x04\x55\x1d\x25\0")],
+                (false, false),
+            ),
+            (&[&server, &client], (false, false)),
+            (&[&authority, &extension(37, b"\x30")], (false, false)),
+            (&[&extension(19, b"\x30\x03\x01\x01\xff\0")], (false, false)),
+        ] {
+            let extensions = Some(all);
+            let fields = Sample {
+                extensions,
+                ..PLAIN
+            }
+            .read()
+            .unwrap();
+            assert_eq!((fields.is_authority, fields.is_for_clients), wanted);
+        }
+    }
+
+    #[test]
+    fn version_1_has_neither_a_version_nor_extensions() {
+        for (version, extensions, wanted) in [
+            (&b""[..], None, true),
+            (b"", Some(&[][..]), false),
+            (b"\xa0\x03\x02\x01\x00", None, false),
+            (VERSION_3, None, false),
+        ] {
+            let sample = Sample {
+                version,
+                extensions,
+                ..PLAIN
+            };
+            assert_eq!(sample.read().unwrap().is_version_1, wanted);
         }
     }
 }
