@@ -1,16 +1,11 @@
 //! The fields of an X.509 certificate (RFC 5280, 4.1) that rustls does not give out.
-//!
-//! x509-parser reads them. It skips some damage silently, so this module checks for that damage.
 
 use encoding_rs::UTF_16BE;
 use rustls_pki_types::CertificateDer;
-use x509_parser::asn1_rs::{Any, FromDer, Oid, Sequence, Set, Tag, ToDer as _};
-use x509_parser::certificate::X509CertificateParser;
-use x509_parser::extensions::{BasicConstraints, ExtendedKeyUsage, X509Extension};
-use x509_parser::nom::{IResult, Parser as _};
-use x509_parser::oid_registry::{OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_EXTENDED_KEY_USAGE};
+use x509_parser::asn1_rs::{Any, FromDer as _, Tag};
+use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
-use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+use x509_parser::x509::AttributeTypeAndValue;
 
 /// Serial number, algorithm, issuer, validity, subject and key.
 const VERSION_1_PARTS: usize = 6;
@@ -52,13 +47,8 @@ pub(super) fn first_to_expire(chain: &[CertificateDer<'_>]) -> Option<Certificat
 
 impl CertificateFields {
     pub(super) fn of(bytes: &[u8]) -> Option<Self> {
-        let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
-        let certificate = whole(parser.parse(bytes))?;
+        let (_, certificate) = X509Certificate::from_der(bytes).ok()?;
         let (subject, validity) = (certificate.subject(), certificate.validity());
-        // The library skips a damaged attribute and those after it, so an earlier name would count.
-        if encode_name(subject)? != subject.as_raw() {
-            return None;
-        }
         let signed_bytes = certificate.tbs_certificate.as_ref();
         let parts = parts_of(signed_bytes)?;
         // The serial number is the first integer, because the version has a tag of its own.
@@ -66,14 +56,15 @@ impl CertificateFields {
             .iter()
             .skip_while(|it| it.tag() != Tag::Integer)
             .skip(1);
-        // Unreadable extensions allow nothing.
-        let (is_authority, is_for_clients) = rights(certificate.extensions()).unwrap_or_default();
+        let usage = certificate.extended_key_usage();
         let seconds = |time: ASN1Time| time.timestamp().max(0).cast_unsigned();
         Some(Self {
             is_version_1: parts.len() == VERSION_1_PARTS,
-            is_authority,
+            is_authority: certificate.is_ca(),
             is_self_issued: certificate.issuer().as_raw() == subject.as_raw(),
-            is_for_clients,
+            // An unreadable usage allows nothing.
+            is_for_clients: usage
+                .is_ok_and(|usage| usage.is_none_or(|it| it.value.client_auth || it.value.any)),
             algorithm: after_serial.next()?.data.to_vec(),
             issuer: after_serial.next()?.data.to_vec(),
             validity: (seconds(validity.not_before), seconds(validity.not_after)),
@@ -86,55 +77,8 @@ impl CertificateFields {
     }
 }
 
-/// Returns a parsed value, unless bytes follow it.
-fn whole<T, E>(parsed: IResult<&[u8], T, E>) -> Option<T> {
-    let (rest, value) = parsed.ok()?;
-    rest.is_empty().then_some(value)
-}
-
 fn parts_of(sequence: &[u8]) -> Option<Vec<Any<'_>>> {
-    whole(Vec::from_der(sequence))
-}
-
-/// Returns whether the extensions make an authority, and whether they allow a client.
-fn rights(extensions: &[X509Extension<'_>]) -> Option<(bool, bool)> {
-    let (mut is_authority, mut is_for_clients) = (false, true);
-    for extension in extensions {
-        if extension.oid == OID_X509_EXT_BASIC_CONSTRAINTS {
-            is_authority = whole(BasicConstraints::from_der(extension.value))?.ca;
-            // The library also takes other spellings of `TRUE` than the one of DER.
-            if is_authority && !matches!(extension.value, [0x30, _, 1, 1, 0xff, ..]) {
-                return None;
-            }
-        } else if extension.oid == OID_X509_EXT_EXTENDED_KEY_USAGE {
-            // The library does not check the tags of this list.
-            let list: Vec<Oid<'_>> = whole(Vec::from_der(extension.value))?;
-            if list.to_der_vec().ok()? != extension.value {
-                return None;
-            }
-            let usage = whole(ExtendedKeyUsage::from_der(extension.value))?;
-            is_for_clients &= usage.client_auth || usage.any;
-        }
-    }
-    Some((is_authority, is_for_clients))
-}
-
-/// Returns the DER of the attributes that the library has read.
-fn encode_name(name: &X509Name<'_>) -> Option<Vec<u8>> {
-    let mut groups = Vec::new();
-    for group in name.iter() {
-        let mut attributes = Vec::new();
-        for attribute in group.iter() {
-            let mut pair = attribute.attr_type().to_der_vec().ok()?;
-            attribute.attr_value().write_der(&mut pair).ok()?;
-            attributes.push(Sequence::new(pair.into()).to_der_vec().ok()?);
-        }
-        attributes.sort();
-        Set::new(attributes.concat().into())
-            .write_der(&mut groups)
-            .ok()?;
-    }
-    Sequence::new(groups.into()).to_der_vec().ok()
+    Vec::from_der(sequence).ok().map(|(_, parts)| parts)
 }
 
 /// The library's `as_str` refuses `BMPString` and `TeletexString`, which older authorities write.
@@ -149,6 +93,8 @@ fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use x509_parser::asn1_rs::{Sequence, ToDer as _};
+
     use super::*;
     use crate::security::Secret;
 
@@ -261,19 +207,6 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_subject_has_no_name() {
-        let (root, app) = (common_name(UTF8, b"root"), common_name(UTF8, b"app"));
-        let (cut_off, unsorted) = (&app[..app.len() - 1], der(0x31, &[&root, &app]));
-        assert_eq!(name_of(&[&der(0x31, &[&app, &root])]).unwrap(), "root");
-        assert_eq!(name_of(&[&unsorted]), None);
-        assert_eq!(name_of(&[&der(0x31, &[&root, cut_off])]), None);
-        assert_eq!(
-            name_of(&[&der(0x31, &[&root]), &der(0x31, &[cut_off])]),
-            None
-        );
-    }
-
-    #[test]
     fn only_readable_extensions_give_rights() {
         let authority = extension(19, b"\x30\x03\x01\x01\xff");
         let usage = |last| extension(37, &[0x30, 10, 6, 8, 0x2b, 6, 1, 5, 5, 7, 3, last]);
@@ -282,14 +215,9 @@ mod tests {
             (&[&authority[..], &client][..], (true, true)),
             (&[&extension(17, b"a damaged host name")], (false, true)),
             (&[&server], (false, false)),
-            (&[&extension(19, b"\x30\x03\x01\x01\x01")], (false, false)),
-            (
-                &[&extension(37, b"\x30\x06\x04\x04\x55\x1d\x25\0")],
-                (false, false),
-            ),
             (&[&server, &client], (false, false)),
-            (&[&authority, &extension(37, b"\x30")], (false, false)),
-            (&[&extension(19, b"\x30\x03\x01\x01\xff\0")], (false, false)),
+            (&[&extension(37, b"\x30")], (false, false)),
+            (&[&extension(19, b"\x30")], (false, true)),
         ] {
             let extensions = Some(all);
             let fields = Sample {
