@@ -7,15 +7,7 @@ use crate::locks::queue;
 
 #[tokio::test]
 async fn a_session_is_lost_for_a_request_that_names_another_owner() {
-    check_owners(Cluster::start().await).await;
-}
-
-#[tokio::test]
-async fn owners_are_compared_in_format_5_too() {
-    check_owners(Cluster::builder().args(&["-keep-format"]).start().await).await;
-}
-
-async fn check_owners(cluster: Cluster) {
+    let cluster = Cluster::start().await;
     let claim = json!({"owner": "holder", "ttl_ms": 60_000}).to_string();
     let grant = cluster[0].post("/api/locks/l", &claim).await.json();
     let holder = grant["session"].as_str().expect("a session");

@@ -12,9 +12,8 @@ use crate::cluster::{SimCluster, SimPlan};
 use crate::defects::Sabotage;
 use crate::delays::Delays;
 use crate::disk::DiskCondition;
-use crate::execution::NEWEST_FORMAT;
 use crate::network::SimNode;
-use crate::{faults, panics, switching, virtual_time};
+use crate::{faults, panics, virtual_time};
 
 /// Long enough for any step that does not wait for a hung disk or a timer.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_millis(100);
@@ -24,16 +23,6 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Runs `script` on a healthy cluster. Node 1 is the leader of term 1.
 pub(crate) fn with_cluster<T>(size: u64, script: impl AsyncFnOnce(&SimCluster) -> T) -> T {
     with_round_trip(size, RaftOptions::ROUND_TRIP, script)
-}
-
-/// As [`with_cluster`], after the switch to the newest data format.
-pub(crate) fn with_newest_format<T>(size: u64, script: impl AsyncFnOnce(&SimCluster) -> T) -> T {
-    with_cluster(size, async |cluster| {
-        switching::switch(cluster).await;
-        runtime::sleep(STEP_TIMEOUT).await;
-        assert_eq!(cluster.node(size).format(), NEWEST_FORMAT);
-        script(cluster).await
-    })
 }
 
 /// As [`with_cluster`], but only node 1 has this `-round-trip`.
@@ -62,7 +51,6 @@ pub(crate) fn from_the_start<T>(
             round_trip,
             sabotage: Sabotage::Nothing,
             is_secured: true,
-            format_keeper: None,
         };
         let cluster = SimCluster::start(plan, Delays::default()).await;
         cluster.calm_down();

@@ -9,7 +9,7 @@ use conclave_shared::ReadLevel;
 
 use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
-use crate::{execution, lease_checks, lock_checks, switching, tenant_checks, watch_checks};
+use crate::{execution, lease_checks, lock_checks, tenant_checks, watch_checks};
 
 /// The violation of a read whose value is older than a value that was seen before.
 const OLD_REGISTER: &str = "a register went back";
@@ -42,7 +42,6 @@ pub(crate) fn check(
     wrong.extend(switch_comes_first(history));
     let log = execution::commands(history);
     wrong.extend(execution::check(&log));
-    wrong.extend(switching::check(&log));
     wrong.extend(tenant_checks::check(&notes.tenants, view, &log));
     wrong.extend(lock_checks::check(&notes.locks, history));
     wrong.extend(lease_checks::check(&notes.leases, view, history));

@@ -31,9 +31,6 @@ impl SimCounts {
         let log = execution::commands(history);
         let logged =
             |counts: fn(&LoggedCommand<'_>) -> bool| log.iter().filter(|it| counts(it)).count();
-        let mut before_switch = log.iter().take_while(|it| !it.is_switched);
-        let is_late_switch = log.last().is_some_and(|it| it.is_switched)
-            && before_switch.any(|it| matches!(it.command.op, Op::AcquireLock { .. }));
         Self(BTreeMap::from([
             ("operations", notes.events.len() + notes.singles.len()),
             ("replays", notes.replays as usize),
@@ -41,7 +38,6 @@ impl SimCounts {
             ("lock grants", notes.locks.grants.len()),
             ("guarded writes", notes.locks.guarded.len()),
             ("shared tenures", lock_checks::shared_tenures(&notes.locks)),
-            ("switches after a claim", usize::from(is_late_switch)),
             ("increments", notes.tenants.numbers.len()),
             (
                 "repeated increments",

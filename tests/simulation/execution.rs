@@ -1,4 +1,4 @@
-//! Which commands of the committed log must be executed, and in which data format. The rules are
+//! Which commands of the committed log must be executed. The rules are
 //! the manual's; nothing here asks the state machine.
 
 use std::collections::BTreeMap;
@@ -8,9 +8,6 @@ use conclave_server::state::{Change, Command, Op, OwnerAction, RequestId};
 
 use crate::ledger::CommitHistory;
 
-/// The data format with limits of locks, counters, quotas, erasing and named request ids.
-pub(crate) const NEWEST_FORMAT: u8 = 6;
-
 /// A command of the log, with its changes.
 #[derive(Debug)]
 pub(crate) struct LoggedCommand<'a> {
@@ -19,8 +16,6 @@ pub(crate) struct LoggedCommand<'a> {
     pub(crate) changes: &'a [Change],
     /// False for a request that was repeated or withdrawn.
     pub(crate) is_executed: bool,
-    /// An earlier entry has switched to [`NEWEST_FORMAT`].
-    pub(crate) is_switched: bool,
 }
 
 /// For each request id, the names of the tokens that have used it.
@@ -55,7 +50,7 @@ impl<'a> UsedIds<'a> {
 
 /// Returns the log's commands in order.
 pub(crate) fn commands(history: &CommitHistory) -> Vec<LoggedCommand<'_>> {
-    let (mut used, mut is_switched) = (UsedIds::default(), false);
+    let mut used = UsedIds::default();
     let mut all = Vec::new();
     for (index, entry) in &history.entries {
         let Payload::Normal(command) = &entry.payload else {
@@ -67,15 +62,9 @@ pub(crate) fn commands(history: &CommitHistory) -> Vec<LoggedCommand<'_>> {
             command,
             changes: set.map_or(&[][..], |set| &set.changes),
             is_executed: used.executes(command),
-            is_switched,
         });
-        is_switched |= is_switch(&command.op);
     }
     all
-}
-
-pub(crate) const fn is_switch(op: &Op) -> bool {
-    matches!(op, Op::RaiseFormat { format } if *format == NEWEST_FORMAT)
 }
 
 /// Returns the first command that has changed something, although its id was in use.

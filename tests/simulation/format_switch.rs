@@ -1,4 +1,4 @@
-//! The switch to the lowest data format that takes writes. A simulated cluster begins in the first
+//! The switch to the data format that takes writes. A simulated cluster begins in the first
 //! format, so its first leader switches it.
 
 use std::time::Duration;
@@ -60,7 +60,7 @@ fn a_leader_proposes_no_write_before_the_switch() {
         cluster.set_disks(&cluster.ids(), DiskCondition::ApplyHung);
         wait_until(|| cluster.leader() == Some(1)).await;
         runtime::sleep(STEP_TIMEOUT).await;
-        // A follower of the previous release passes a write on without asking for the switch.
+        // A follower of the previous release passes a write on in format 5.
         let forwarded = PeerRequest::Write(Proposal {
             request_id: RequestId::new("forwarded").unwrap(),
             taken_at: 0,

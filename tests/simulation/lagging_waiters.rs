@@ -12,7 +12,7 @@ use futures::future::{join, join_all};
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
 
-use crate::assumptions::{with_cluster, with_newest_format};
+use crate::assumptions::with_cluster;
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::workload::put;
@@ -134,7 +134,7 @@ async fn read_queue(cluster: &SimCluster) {
 #[test]
 fn the_waiters_of_more_locks_than_one_question_has_all_hear_within_3_s() {
     const LOCKS: usize = 1_100;
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         let mut holds = Vec::new();
         for first in (0..LOCKS).step_by(100) {
             let numbers = first..first + 100;
@@ -149,7 +149,7 @@ fn the_waiters_of_more_locks_than_one_question_has_all_hear_within_3_s() {
 
 #[test]
 fn asking_writes_nothing_to_the_log() {
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         stop_applying(cluster);
         let _hold = standby(cluster, 0).await;
         let _key = KeyWaiter::second(cluster).await;
@@ -168,7 +168,7 @@ fn asking_writes_nothing_to_the_log() {
 
 #[test]
 fn a_slow_sync_of_another_member_delays_no_grant() {
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         cluster.set_disks(&[2], DiskCondition::Slow(Duration::from_secs(3)));
         let mut hold = standby(cluster, 0).await;
         let mut key = KeyWaiter::second(cluster).await;
@@ -187,7 +187,7 @@ fn a_slow_sync_of_another_member_delays_no_grant() {
 
 #[test]
 fn a_grant_in_the_leaders_answer_is_reported_only_after_a_commit() {
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         let mut hold = standby(cluster, 0).await;
         let mut key = KeyWaiter::second(cluster).await;
         stop_applying(cluster);
@@ -205,7 +205,7 @@ fn a_grant_in_the_leaders_answer_is_reported_only_after_a_commit() {
 
 #[test]
 fn a_holder_and_a_later_waiter_hear_of_their_ends() {
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         let node = cluster.node(3);
         stop_applying(cluster);
         let mut second = KeyWaiter::second(cluster).await;
@@ -227,7 +227,7 @@ fn a_holder_and_a_later_waiter_hear_of_their_ends() {
 
 #[test]
 fn a_node_that_cannot_ask_reports_a_grant_once_it_has_caught_up() {
-    with_newest_format(3, async |cluster| {
+    with_cluster(3, async |cluster| {
         let mut hold = standby(cluster, 0).await;
         stop_applying(cluster);
         cluster.network.wall_in(3);
@@ -235,23 +235,5 @@ fn a_node_that_cannot_ask_reports_a_grant_once_it_has_caught_up() {
         assert!(!is_granted(&mut hold).await);
         cluster.set_disks(&[3], DiskCondition::Healthy);
         assert!(is_granted(&mut hold).await);
-    });
-}
-
-#[test]
-fn a_leader_of_the_previous_release_is_asked_through_the_log() {
-    with_cluster(3, async |cluster| {
-        cluster.network.run_previous_release(1);
-        stop_applying(cluster);
-        let mut hold = standby(cluster, 0).await;
-        let mut key = KeyWaiter::second(cluster).await;
-        let early = join(news(&mut hold, ClaimState::Waiting), key.news()).await;
-        assert_eq!(early, (None, None));
-        read_queue(cluster).await;
-
-        break_lock(cluster, 0).await;
-        delete(cluster, "job/9").await;
-        let granted = join(is_granted(&mut hold), key.is_first()).await;
-        assert_eq!(granted, (true, true));
     });
 }

@@ -224,14 +224,10 @@ impl Model {
         }
     }
 
-    /// Checks a new session or token. Before the switch, it is the index of its entry. Afterwards no
-    /// number repeats, on any lock.
+    /// Checks a new session or token. No number repeats, on any lock.
     fn take_number(&mut self, logged: &LoggedCommand<'_>, number: u64) -> Result<(), &'static str> {
         let last = std::mem::replace(&mut self.last_number, number);
-        if !logged.is_switched && number != logged.index {
-            return Err("the session or token is not the index of its entry");
-        }
-        if logged.is_switched && (number <= last || number < logged.index) {
+        if number <= last || number < logged.index {
             return Err("the session or token is not above all earlier numbers");
         }
         Ok(())
@@ -491,7 +487,7 @@ mod tests {
 
     #[test]
     fn a_token_that_does_not_rise_is_noticed() {
-        assert_wrong("not the index", |history| {
+        assert_wrong("not above", |history| {
             history.alter(RELEASE, |set| {
                 lock_change(set, LockChangeKind::Granted).token = Some(EXPIRY);
             });
@@ -502,7 +498,7 @@ mod tests {
     fn a_waiter_that_is_passed_over_is_noticed() {
         assert_wrong("was the first to wait", |history| {
             history.alter(EXPIRY, |set| {
-                lock_change(set, LockChangeKind::Granted).session = SessionId(3);
+                lock_change(set, LockChangeKind::Granted).session = SessionId(4);
             });
         });
     }
@@ -563,7 +559,7 @@ mod tests {
         let history = story::history();
         let told = |notes: &LockNotes| check(notes, &history);
         let mut notes = LockNotes::default();
-        notes.grants.push((EXPIRY, SessionId(2)));
+        notes.grants.push((EXPIRY, SessionId(3)));
         let guarded = |fate| FencedWrite {
             key: "guarded/lock/a".to_owned(),
             value: "v".to_owned(),
@@ -573,7 +569,7 @@ mod tests {
         notes.guarded.push(guarded(applied));
         assert_eq!(told(&notes), [""; 0]);
 
-        notes.grants.push((EXPIRY, SessionId(3)));
+        notes.grants.push((EXPIRY, SessionId(4)));
         notes.guarded.push(guarded(PutOutcome::Not));
         notes
             .guarded

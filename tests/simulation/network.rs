@@ -93,8 +93,6 @@ struct Fabric {
     link_delays: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
     /// Ordered pairs whose term requests are answered despite any fault.
     term_links: Mutex<BTreeSet<(NodeId, NodeId)>>,
-    /// Nodes whose handshakes show the previous release.
-    previous_release: Mutex<BTreeSet<NodeId>>,
     /// Bandwidth limits by node, in log entries per second.
     rates: Mutex<BTreeMap<NodeId, u64>>,
     /// Message size limits by node, in log entries. Larger messages are lost.
@@ -207,12 +205,6 @@ impl Network {
     #[cfg(test)]
     pub(crate) fn pass_term_requests(&self, from: NodeId, to: NodeId) {
         self.0.term_links.lock().insert((from, to));
-    }
-
-    /// Makes a node count as one of the previous release, which cannot read the new requests.
-    #[cfg(test)]
-    pub(crate) fn run_previous_release(&self, id: NodeId) {
-        self.0.previous_release.lock().insert(id);
     }
 
     /// Returns a number for a new heartbeat connection.
@@ -374,14 +366,6 @@ impl PeerClient for Endpoint {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Result<PeerReply, ServiceError>, CallError>> {
         Box::pin(async move {
-            let is_new = matches!(
-                request,
-                PeerRequest::CheckWaiters(_) | PeerRequest::ReadBatch(_)
-            );
-            assert!(
-                !is_new || self.has_own_release(to),
-                "node {to} cannot read {request:?}"
-            );
             if matches!(request, PeerRequest::Term)
                 && self.network.0.term_links.lock().contains(&(self.id, to))
                 && let Some(process) = self.network.process(to)
@@ -410,10 +394,6 @@ impl PeerClient for Endpoint {
             let answer = self.exchange(to, 0, timeout, serve).await;
             answer.map_err(|NetLoss| CallError::Lost("no answer".into()))
         })
-    }
-
-    fn has_own_release(&self, id: NodeId) -> bool {
-        !self.network.0.previous_release.lock().contains(&id)
     }
 
     fn invite(

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use conclave_server::events;
 use conclave_server::raft::{Entry, LogId, Payload};
 use conclave_server::state::{
-    ChangeSet, Command, Guard, KeyCondition, LockLimit, LockName, Op, Release, RequestId, SessionId,
+    CLUSTER_FORMAT, ChangeSet, Command, Guard, KeyCondition, LockLimit, LockName, Op, Release,
+    RequestId, SessionId,
 };
 
-use crate::execution::NEWEST_FORMAT;
 use crate::ledger::{CommitHistory, Ledger};
 use crate::tenants::{increment, set_quota};
 use crate::workload::put;
@@ -25,8 +25,7 @@ pub(crate) const RELEASE: u64 = 10;
 /// Index of the tick that ends the last claim.
 pub(crate) const LAST: u64 = 11;
 
-/// Indexes in [`shared_history`]: the switch, and the claims of a second and a third holder.
-pub(crate) const SWITCH: u64 = 1;
+/// Indexes in [`shared_history`]: the claims of a second and a third holder.
 pub(crate) const SECOND_CLAIM: u64 = 3;
 pub(crate) const THIRD_CLAIM: u64 = 4;
 pub(crate) const COUNTED: u64 = 5;
@@ -94,30 +93,29 @@ fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
 }
 
 /// Returns the example log and its changes. It has three claims: the first is renewed and then
-/// expires, the second is released, and the third expires.
+/// expires, the second is released, and the third expires. Their sessions are 1, 3 and 4.
 pub(crate) fn history() -> CommitHistory {
     history_of(&[
         entry(1, 100, acquire("a"), None),
         entry(2, 110, acquire("b"), None),
         entry(3, 120, acquire("c"), None),
-        entry(WRITTEN, 130, write(), Some(1)),
+        entry(WRITTEN, 130, write(), Some(2)),
         entry(5, 900, renew(1), None),
-        entry(6, 1_000, renew(2), None),
-        entry(7, 1_000, renew(3), None),
+        entry(6, 1_000, renew(3), None),
+        entry(7, 1_000, renew(4), None),
         entry(EXPIRY, 1_900, Op::Tick, None),
-        entry(REFUSED, 1_910, write(), Some(1)),
-        entry(RELEASE, 1_950, release(2), None),
+        entry(REFUSED, 1_910, write(), Some(2)),
+        entry(RELEASE, 1_950, release(3), None),
         entry(LAST, 3_000, Op::Tick, None),
     ])
 }
 
-/// Returns a log in the newest data format. Two claims hold the lock. A third has to wait, because
+/// Returns a log in which two claims hold the lock. A third has to wait, because
 /// of the first one's limit.
 pub(crate) fn shared_history() -> CommitHistory {
-    let format = NEWEST_FORMAT;
     let fill = |value| put("quota/a", value, KeyCondition::default());
     history_of(&[
-        entry(SWITCH, 100, Op::RaiseFormat { format }, None),
+        entry(1, 100, Op::Tick, None),
         entry(2, 100, acquire_with(2), None),
         entry(SECOND_CLAIM, 100, acquire_with(3), None),
         entry(THIRD_CLAIM, 100, acquire_with(3), None),
@@ -132,12 +130,10 @@ pub(crate) fn shared_history() -> CommitHistory {
 }
 
 fn history_of(story: &[Entry]) -> CommitHistory {
-    let blank = Entry {
-        log_id: LogId::new_term_index(1, 0),
-        payload: Payload::Blank,
-    };
+    let format = CLUSTER_FORMAT;
+    let switch = entry(0, 0, Op::RaiseFormat { format }, None);
     let ledger = Ledger::default();
-    for entry in [&blank].into_iter().chain(story) {
+    for entry in [&switch].into_iter().chain(story) {
         ledger.enter(entry, entry.log_id.index());
     }
     crate::virtual_time::run(0, ledger.history())

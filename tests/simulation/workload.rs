@@ -211,7 +211,6 @@ impl SimClient {
                 Err(
                     ServiceError::NoLeader { .. }
                     | ServiceError::Overloaded
-                    | ServiceError::FormatHeldBack { .. }
                     | ServiceError::NotCaughtUp { .. },
                 ),
             )) => AttemptResult::NotApplied,

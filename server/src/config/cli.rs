@@ -166,14 +166,6 @@ pub(crate) struct Flags {
           value_parser = BoolishValueParser::new())]
     non_voter: bool,
 
-    /// Keep the cluster in its present data format, and with it the way back to the previous release.
-    /// Requests that need the newer format are refused. One member with this flag is enough.
-    #[arg(long, env = "CONCLAVE_KEEP_FORMAT", action = ArgAction::Set, value_name = "BOOL",
-          num_args = 0..=1, require_equals = true, default_value = "false",
-          default_missing_value = "true", hide_possible_values = true,
-          value_parser = BoolishValueParser::new())]
-    keep_format: bool,
-
     /// Give up joining after this time.
     #[arg(long, env = "CONCLAVE_JOIN_TIMEOUT", value_name = "TIME", default_value = "30s",
           value_parser = duration)]
@@ -378,7 +370,6 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         join_timeout: flags.join_timeout,
         forming,
         non_voter: flags.non_voter,
-        keep_format: flags.keep_format,
         data_dir,
         shown_env: flags.env.clone().unwrap_or_default(),
         env: flags.env.unwrap_or_else(|| DEFAULT_ENV.to_owned()),

@@ -120,8 +120,6 @@ pub struct Config {
     pub forming: FormationMode,
     /// `-non-voter`: the node joins as a read replica.
     pub non_voter: bool,
-    /// `-keep-format`: the node holds back the switch to the newest data format.
-    pub keep_format: bool,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
     /// The data directory was set explicitly, so it does not depend on the node's name.

@@ -49,9 +49,6 @@ impl Gateway {
         let node = self.unchecked_node()?;
         let entitlement = login.admit(proof, &node.members()).await?;
 
-        // A member of the previous release would not know that one revocation ends all hints.
-        node.require_highest_format().await?;
-
         let keys = TokenKeys {
             revocations: revocation_keys(&entitlement.name),
             record: None,

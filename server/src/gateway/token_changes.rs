@@ -111,8 +111,6 @@ impl Gateway {
             tokio::join!(list_of(node, &change.state), check_no_open_member(node));
         secured?;
         check_name_free(&list, request)?;
-        // A member of the previous release would go on accepting the offline tokens of the name.
-        change.node.require_highest_format().await?;
 
         let verb = if request.replace { "replace" } else { "create" };
         self.set_audited(Some(described(verb, name, &record.allow)));

@@ -347,7 +347,6 @@ mod tests {
         }
     }
 
-    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn status(keys: u64) -> NodeStatus {
         NodeStatus {
             node: "node0".to_owned(),
@@ -398,8 +397,6 @@ mod tests {
             secret_ids: Vec::new(),
             healed: None,
             demo: false,
-            keep_format: false,
-            format_switch: None,
             erasure: None,
             raft_leader: None,
             suspended: None,

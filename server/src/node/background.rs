@@ -51,7 +51,7 @@ impl BackgroundTasks {
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
             _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
-            _format: runtime::spawn(node.clone().keep_format_current()),
+            _format: runtime::spawn(node.clone().settle_format()),
             _erasure: runtime::spawn(node.clone().keep_erasing()),
             _comparisons: [
                 runtime::spawn(node.clone().keep_comparing()),

@@ -121,9 +121,9 @@ pub enum ServiceError {
     Unused,
     #[error(transparent)]
     Lease(#[from] LeaseRefusal),
-    /// A leader of 0.8.0 refuses to switch the data format. The text names the members.
-    #[error("the leader switches to the new data format only once every member answers: {0}")]
-    SwitchRefused(String),
+    /// Keeps the positions of the later variants.
+    #[error("the leader sent an unknown error")]
+    SwitchRefused,
     /// Names the other member. Never sent to another node.
     #[error(
         "the node's data differs from that of `{0}`: run `conclave status`, and replace the \
@@ -137,9 +137,10 @@ pub enum ServiceError {
          `conclave members remove {0}`"
     )]
     OwnStateDiverged(String),
-    /// Names the members. The request was not applied.
+    /// A leader of 0.9.0 refuses to switch the data format. `members` has each member with its cause.
     #[error(
-        "this request needs data format {format}, and the switch to it is held back by {members}"
+        "this release needs data format {format}, and the leader's switch to it is held back by \
+         {members}: start, upgrade or remove each of these members, and run it without -keep-format"
     )]
     FormatHeldBack { format: u8, members: String },
 }
@@ -171,7 +172,8 @@ impl ServiceError {
             Self::NoLeader { .. }
             | Self::Redirect { .. }
             | Self::Unused
-            | Self::SwitchRefused(_) => ErrorCode::NoLeader,
+            | Self::SwitchRefused
+            | Self::FormatHeldBack { .. } => ErrorCode::NoLeader,
             Self::OutcomeUnknown { .. } => ErrorCode::OutcomeUnknown,
             Self::NotCaughtUp { .. } => ErrorCode::NotCaughtUp,
             Self::Draining => ErrorCode::Draining,
@@ -183,7 +185,6 @@ impl ServiceError {
             Self::MemberNotFound(_) => ErrorCode::MemberNotFound,
             Self::CursorExpired { .. } => ErrorCode::CursorExpired,
             Self::Diverged(_) | Self::OwnStateDiverged(_) => ErrorCode::Diverged,
-            Self::FormatHeldBack { .. } => ErrorCode::FormatHeldBack,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::Internal(_) => ErrorCode::Internal,
             Self::RevisionGone { .. }

@@ -4,13 +4,10 @@ use conclave_shared::api::cause::{Cause, HEALING};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Why a call failed, or why a node refuses something.
-///
-/// In the peer protocol a reason must end its frame, because 0.8.0 sends and reads only the text.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize)]
 #[error("{text}")]
 pub struct Reason {
     pub text: String,
-    #[serde(deserialize_with = "known_cause")]
     pub cause: Option<Cause>,
 }
 
@@ -42,12 +39,18 @@ impl From<&str> for Reason {
     }
 }
 
-fn known_cause<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Cause>, D::Error> {
-    let sent = Option::<Cause>::deserialize(deserializer);
-    // A forwarded `Unknown` would have the position of another cause in a later version.
-    let known = sent.map(|cause| cause.filter(|it| *it != Cause::Unknown));
-    // A frame of 0.8.0 ends after the text.
-    known.or(Ok(None))
+impl<'de> Deserialize<'de> for Reason {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // Releases before the previous one send no cause. Their text would call this node too old.
+        let Ok((text, cause)) = <(String, Option<Cause>)>::deserialize(deserializer) else {
+            let text = "it runs a release that is too old to be mixed with this one: upgrade it";
+            return Ok(Self::new(Cause::TooOld, text));
+        };
+
+        // A forwarded `Unknown` would have the position of another cause in a later version.
+        let cause = cause.filter(|it| *it != Cause::Unknown);
+        Ok(Self { text, cause })
+    }
 }
 
 #[cfg(test)]
@@ -64,13 +67,15 @@ mod tests {
         let frame = postcard::to_stdvec(&reason).unwrap();
         assert_eq!(frame, b"\x03why\x01\x07");
         assert_eq!(decoded(&frame), reason);
-        let text: String = postcard::from_bytes(&frame).unwrap();
-        assert_eq!(text, "why", "as 0.8.0 reads it");
     }
 
     #[test]
-    fn a_missing_or_unknown_cause_leaves_the_text() {
-        assert_eq!(decoded(b"\x03why"), Reason::from("why"));
+    fn an_unknown_cause_leaves_the_text() {
         assert_eq!(decoded(b"\x03why\x01\x63"), Reason::from("why"));
+    }
+
+    #[test]
+    fn a_text_without_a_cause_comes_from_a_release_that_is_too_old() {
+        assert_eq!(decoded(b"\x03why").cause, Some(Cause::TooOld));
     }
 }

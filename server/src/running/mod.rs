@@ -35,8 +35,7 @@ use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
-    DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState,
-    StateMachine, Storage,
+    DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, StateMachine, Storage,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -216,7 +215,7 @@ async fn start_node(
         .following(&storage.log)
         .on_disk(disk.clone());
     let voting = recall_members(config, &identity, &addresses);
-    let local = local(config, &identity, voting, multi, &machine.published());
+    let local = local(config, &identity, voting, multi);
     let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = PeerTransport::new(&local, &addresses, full_disks.clone(), returned);
@@ -321,7 +320,6 @@ fn node_options(parts: &Components<'_>, identity: &Identity, memory: MemoryLimit
         ui_build: crate::http::UI_BUILD,
         read_only: config.read_only,
         non_voter: config.non_voter,
-        keep_format: config.keep_format,
         secret_ids: config
             .security
             .iter()
@@ -382,13 +380,7 @@ fn recall_members(config: &Config, identity: &Identity, addresses: &Addresses) -
     own
 }
 
-fn local(
-    config: &Config,
-    identity: &Identity,
-    voting: VotingMode,
-    multi: &Multi,
-    state: &Arc<PublishedState>,
-) -> LocalNode {
+fn local(config: &Config, identity: &Identity, voting: VotingMode, multi: &Multi) -> LocalNode {
     LocalNode {
         cluster: identity.cluster,
         id: identity.id,
@@ -398,7 +390,6 @@ fn local(
         voting,
         security: config.security.clone(),
         memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
-        state: Some(state.clone()),
         process: Some(crate::network::OwnProcess::starting(
             config.data_dir.as_deref(),
         )),
@@ -502,7 +493,6 @@ mod tests {
             is_demo: false,
             read_only: false,
             non_voter: false,
-            keep_format: false,
             metrics: Metrics::default(),
             memory: MemoryLimits::default(),
             etcd: None,

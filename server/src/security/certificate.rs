@@ -25,8 +25,7 @@ use super::{Secret, crypto};
 /// freely.
 pub(super) const INTERNAL_NAME: &str = "conclave.internal";
 pub(super) const FILE: &str = "certificate";
-/// The file has this line while the node runs with `-securing`. It is no file of its own, because
-/// 0.8.0 refuses a data directory with an unknown file.
+/// The file has this line while the node runs with `-securing`. Stored directories have it.
 const SECURING_LINE: &str = "# securing\n";
 
 /// Returns the names for a node's certificate: `hosts`, the loopback names and `conclave.internal`.

@@ -82,11 +82,13 @@ mod tests {
         assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-4\0\0\0\0\x0c\x04");
         let bytes = codec::encode(&switch(5)).unwrap();
         assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-5\0\0\0\0\x0c\x05");
+        let bytes = codec::encode(&switch(6)).unwrap();
+        assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-6\0\0\0\0\x0c\x06");
     }
 
     #[tokio::test]
     async fn an_interrupted_founding_log_is_completed() {
-        for written in 0..=3 {
+        for written in 0..=4 {
             let mut storage = Storage::in_memory();
             let before = entries(founders()).into_iter().take(written);
             storage.log.blocking_append(before).await.unwrap();

@@ -6,7 +6,7 @@
 //! | 4 | up to 5 | then [`LeaseFields`], and [`SECURED`] in the backup of a secured cluster |
 //! | 6 | 6 | then [`LeaseFields`], [`SharingFields`], and whether the cluster is secured |
 //!
-//! A state below format 6 is written with the byte 4, which the previous release reads.
+//! A node can take a snapshot before its cluster has switched. That state is written with the byte 4.
 
 use std::io;
 
@@ -16,11 +16,10 @@ use serde::{Deserialize, Serialize};
 use super::codec;
 use crate::events::Tail;
 use crate::raft::{SnapshotMeta, encoded};
-use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, Requests, SHARING_FORMAT, State};
+use crate::state::{CLUSTER_FORMAT, FIRST_FORMAT, LEASE_FORMAT, Requests, SHARING_FORMAT, State};
 use crate::util::encoding;
 
-/// The checksum covers this byte, and versions before 0.9.0 ignore it: they delete a scheduled backup
-/// that they take for damaged.
+/// The checksum covers this byte. Backups from before 0.9.0 lack it.
 const SECURED: u8 = 1;
 
 /// The fields that are not skipped are those that all formats have.
@@ -145,10 +144,10 @@ impl SnapshotHeader {
                     ..common
                 }
             }
-            Some((&format, _)) if format > HIGHEST_FORMAT => return Err(too_new(format)),
+            Some((&format, _)) if format > CLUSTER_FORMAT => return Err(too_new(format)),
             _ => codec::decode(record)?,
         };
-        if header.lease_fields.format > HIGHEST_FORMAT {
+        if header.lease_fields.format > CLUSTER_FORMAT {
             return Err(too_new(header.lease_fields.format));
         }
         Ok(header)
@@ -157,6 +156,6 @@ impl SnapshotHeader {
 
 fn too_new(format: u8) -> io::Error {
     codec::UnknownFormat::error(format!(
-        "the snapshot has format {format}, but this version reads only formats {FIRST_FORMAT} to {HIGHEST_FORMAT}"
+        "the snapshot has format {format}, but this version reads only formats {FIRST_FORMAT} to {CLUSTER_FORMAT}"
     ))
 }

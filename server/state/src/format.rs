@@ -15,7 +15,5 @@ pub const BINARY_FORMAT: u8 = 5;
 /// Adds locks with several holders, sessions and tokens that never repeat, request ids that belong
 /// to a token, authors, counters, quotas, and the erasing of history.
 pub const SHARING_FORMAT: u8 = 6;
-/// The lowest format in which a cluster runs.
-pub const CLUSTER_FORMAT: u8 = BINARY_FORMAT;
-/// The highest format that this version reads and writes.
-pub const HIGHEST_FORMAT: u8 = SHARING_FORMAT;
+/// The only format in which a cluster runs, and the highest that this version reads.
+pub const CLUSTER_FORMAT: u8 = SHARING_FORMAT;

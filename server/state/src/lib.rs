@@ -41,9 +41,7 @@ pub use command::{
     Command, ContentType, Guard, KeyCondition, Lifetime, LockName, Op, Put, Release, SessionId,
 };
 pub use effects::{Addition, Deletion, Effect};
-pub use format::{
-    BINARY_FORMAT, CLUSTER_FORMAT, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, SHARING_FORMAT,
-};
+pub use format::{BINARY_FORMAT, CLUSTER_FORMAT, FIRST_FORMAT, LEASE_FORMAT, SHARING_FORMAT};
 pub use key::{InvalidKey, Key, TextKey, leading_text};
 pub use keyspace::{footprint, record_footprint};
 pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};

@@ -55,8 +55,8 @@ impl RequestId {
         Self::unnamed(text.collect())
     }
 
-    /// Returns the id as that of a token's name, or of none. An id with a name must not be logged or
-    /// sent before format 6: the previous release would take it for another id.
+    /// Returns the id as that of a token's name, or of none. An id with a name must not be logged
+    /// before format 6.
     #[must_use]
     pub fn of_caller(self, name: Option<&str>) -> Self {
         let shared = |name: &str| {

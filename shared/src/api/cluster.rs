@@ -232,12 +232,6 @@ pub struct NodeStatus {
     pub format: Option<u8>,
     /// The highest data format that this node's program can write.
     pub highest_format: Option<u8>,
-    /// True if the node was started with `-keep-format`.
-    #[serde(default)]
-    pub keep_format: bool,
-    /// The coming switch of the data format. Absent once the cluster has the newest format.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub format_switch: Option<super::format::FormatSwitch>,
     /// Absent if the history was never erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erasure: Option<super::history::ErasureStatus>,

@@ -127,8 +127,6 @@ error_codes! {
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
     /// The access token does not allow the request. `detail` names the missing permission. On an open node: the caller has a public address.
     Forbidden = "forbidden", 403, retry: false, [Token];
-    /// The request needs a newer data format. `detail` names the member that holds the switch back.
-    FormatHeldBack = "format_held_back", 409, retry: false, [Write];
     /// The request id was used for a different request.
     IdempotencyKeyReused = "idempotency_key_reused", 422, retry: false, [Write];
     /// An error of the node. Its log has the details.

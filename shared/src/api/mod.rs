@@ -12,7 +12,6 @@ pub mod compat;
 pub mod error;
 pub mod events;
 pub mod folders;
-pub mod format;
 pub mod history;
 pub mod keys;
 pub mod lease;

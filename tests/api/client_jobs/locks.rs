@@ -16,9 +16,9 @@ use super::{RunningCommand, SOON, assert_one_trouble};
 const TTL: Duration = Duration::from_secs(6);
 
 /// Restarts the node empty while `owner` holds a lock, and gives its session id to `successor`.
-/// If `successor_waits`, that session is second in the queue. Only data format 5 repeats sessions.
+/// If `successor_waits`, that session is second in the queue. In data format 6, the successor gets another id.
 async fn loses_its_session(owner: Option<&str>, successor: Option<&str>, successor_waits: bool) {
-    let builder = Cluster::builder().nodes(1).args(&["-keep-format"]);
+    let builder = Cluster::builder().nodes(1).repeating_sessions_if_possible();
     let mut cluster = builder.start().await;
     let proxy = RefusingProxy::start(&cluster[0]).await;
     while put(&cluster[0], "filler", "").await < 20 {}
@@ -34,14 +34,17 @@ async fn loses_its_session(owner: Option<&str>, successor: Option<&str>, success
     cluster.wipe(0, &[]);
     cluster[0].start().await;
     let node = &cluster[0];
-    while put(node, "filler", "").await < held.token() - 1 - u64::from(successor_waits) {}
+    if node.status().await["format"] == 5 {
+        while put(node, "filler", "").await < held.token() - 1 - u64::from(successor_waits) {}
+    }
     if successor_waits {
         node.post("/api/locks/l", "{}").await.expect_status(200);
     }
     let claim = json!({"owner": successor, "ttl_ms": 60_000, "wait_ms": 1});
     let answer = node.post("/api/locks/l", &claim.to_string()).await.json();
     let session = answer.get("lock").unwrap_or(&answer)["session"].clone();
-    assert_eq!(session, held.token().to_string(), "{answer}");
+    let is_repeated = session.as_str() == Some(&held.token().to_string());
+    assert_eq!(is_repeated, node.status().await["format"] == 5, "{answer}");
 
     proxy.pass_all();
     timeout(SOON, held.lost()).await.expect("two holders");

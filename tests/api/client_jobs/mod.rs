@@ -4,12 +4,10 @@
 mod bulk;
 mod counters;
 mod credentials;
-mod formats;
 mod guards;
 mod holders;
 mod listings;
 mod locks;
-mod plans;
 mod proxy;
 mod quotas;
 mod registration;

@@ -95,16 +95,3 @@ async fn after_an_unknown_outcome_only_a_refusal_from_the_log_is_final() {
         );
     }
 }
-
-#[tokio::test]
-async fn usage_works_without_the_route_of_quotas() {
-    let cluster = Cluster::single().await;
-    let proxy = RefusingProxy::start(&cluster[0]).await;
-    proxy.refuse(|line| {
-        line.contains("/api/quotas")
-            .then_some((404, "route_not_found"))
-    });
-    let arguments = ["usage", "-a", &proxy.address];
-    let exit = conclave_tests::tools::run(cluster.folder(), &arguments, 0).await;
-    assert_eq!(cells(&exit), [["total", "0", "0", "-", "-", ""]]);
-}

@@ -10,9 +10,8 @@ use conclave_tests::api::login::{
     post_jwt, post_login, write_rules,
 };
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::http::assert_problem;
 use conclave_tests::identity_provider::ImitatedProvider;
-use conclave_tests::tools::{run, text};
+use conclave_tests::tools::run;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::{Value, json};
 
@@ -113,34 +112,6 @@ async fn a_discovery_document_cannot_lead_elsewhere() {
         .await;
         assert_eq!(provider.requests_for("/keys"), 0, "{reason}");
     }
-}
-
-#[tokio::test]
-async fn a_login_at_a_follower_switches_the_data_format_unless_it_is_held_back() {
-    let provider = ImitatedProvider::start().await;
-    let args = ["-login", &text(&write_rules(&provider, GITHUB_RULES))];
-    let mut cluster = Cluster::builder().secured().args(&args).prepare().await;
-    cluster[0].set_env(&[("CONCLAVE_KEEP_FORMAT", "true")]);
-    cluster.form().await;
-    cluster[0].put("/api/keys/a", "1").await.expect_status(201);
-    let jwt = provider.jwt(github_job(json!({})));
-    for node in cluster.nodes() {
-        assert_problem(&post_jwt(node, &jwt).await, 409, "format_held_back");
-    }
-
-    cluster[0].stop().await;
-    cluster[0].set_env(&[]);
-    cluster[0].start().await;
-    let follower = &cluster[cluster.followers().await[0]];
-    wait_for("a log-in", RECOVERED_WITHIN, async || {
-        let response = post_jwt(follower, &jwt).await;
-        (response.status == 200)
-            .then_some(())
-            .ok_or(response.text())
-    })
-    .await;
-    let leader = &cluster[cluster.leader().await];
-    assert_eq!(leader.status_number("format").await, 6);
 }
 
 #[tokio::test]

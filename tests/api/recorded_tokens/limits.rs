@@ -1,17 +1,8 @@
 //! A cluster that cannot record another token.
 
 use conclave_tests::Cluster;
-use conclave_tests::api::tokens::TokenShell;
 use conclave_tests::tools::{run, text};
 use serde_json::json;
-
-#[tokio::test]
-async fn an_older_format_allows_a_revocation_but_no_record() {
-    let shell = TokenShell::start(Cluster::builder().nodes(1).args(&["-keep-format"])).await;
-    shell.says("token create new status", 77, "held back").await;
-    shell.says("token revoke old", 0, "every member").await;
-    assert_eq!(shell.list().await["recorded"], json!([]));
-}
 
 #[tokio::test]
 async fn a_full_list_allows_a_replacement_but_no_further_name() {

@@ -89,6 +89,16 @@ impl Builder {
         self
     }
 
+    /// Runs the earlier server in data format 5, if there is one. Only that format gives a session
+    /// again after an empty restart.
+    #[must_use]
+    pub fn repeating_sessions_if_possible(self) -> Self {
+        match settings::earlier_binary() {
+            Some(earlier) => self.binary(Some(&earlier)).args(&["-keep-format"]),
+            None => self,
+        }
+    }
+
     /// Secures the cluster with a newly created secret; see [`crate::secured`].
     #[must_use]
     pub const fn secured(mut self) -> Self {

@@ -94,21 +94,26 @@ async fn write_up_to(node: &TestNode, index: u64) {
     }
 }
 
-/// Lets the stranger hold each lock with the given session. Returns false if it got another one.
+/// Lets the stranger hold each lock. In data format 5 it takes the given session, and false means that
+/// it got another one.
 async fn take_sessions(node: &TestNode, sessions: &[(u64, String)]) -> bool {
     let claim = json!({"owner": STRANGER, "ttl_ms": 600_000}).to_string();
+    let repeats_sessions = node.status_number("format").await == 5;
     for (session, name) in sessions {
         // In format 5, a session is the log index of its first claim.
-        write_up_to(node, session - 1).await;
+        if repeats_sessions {
+            write_up_to(node, session - 1).await;
+        }
         let grant = node.post(&format!("/api/locks?name={name}"), &claim).await;
-        if grant.expect_status(200).json()["session"].as_str() != Some(&session.to_string()) {
+        let granted = grant.expect_status(200).json()["session"].take();
+        if repeats_sessions && granted.as_str() != Some(&session.to_string()) {
             return false;
         }
     }
     true
 }
 
-/// Makes node 1 a new cluster, in which the stranger has the session and token of each leader.
+/// Makes node 1 a new cluster, in which the stranger has the lock of each leader.
 async fn prepare_successor(row: &ClientRow, cluster: &mut Cluster) {
     let mut sessions = Vec::new();
     for cell in row.cells.iter().filter(|it| it.job == ClientJob::Lead) {
@@ -147,11 +152,11 @@ async fn check_yields_to_the_stranger(cell: &mut ClientCell) -> CellResult {
 }
 
 /// The new cluster is prepared beforehand, and then takes over the address. So the leaders meet it
-/// well before their deadline, however slow the machine is. Only format 5 gives a session twice.
+/// well before their deadline, however slow the machine is.
 pub(super) async fn empty_restart(plan: RowPlan) {
     let mut cluster = Cluster::builder()
         .nodes(2)
-        .args(&["-keep-format"])
+        .repeating_sessions_if_possible()
         .prepare()
         .await;
     cluster.form_of(1).await;

@@ -1,44 +1,32 @@
-//! The upgrade of a cluster that the previous release runs in an older data format. It switches to
-//! format 5 by itself, under load. `cargo xtask rolling COMMIT` provides the earlier server.
+//! The upgrade of a cluster that the previous release runs in data format 5, while its leader refuses
+//! the switch. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::api::leases::{
-    HOUR_MS, assert_format, attach, grant_eventually, grant_request, lease, stored_format,
+    HOUR_MS, assert_format, attach, grant_eventually, lease, stored_format,
 };
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
 use conclave_tests::report::{left_out, measured, skipped};
-use conclave_tests::{Cluster, Request, Writers, settings, wait_closely_for};
+use conclave_tests::{Cluster, Writers, settings, wait_closely_for};
 use serde_json::json;
 
 use crate::process::rolling::{CLIENTS, restart, settle, stop, transfer};
 
 /// The newest format that both servers read.
-const COMMON_FORMAT: u64 = 5;
+const COMMON_FORMAT: u64 = 6;
+const OLD_FORMAT: u64 = 5;
 
 async fn prepare(earlier: &Path) -> Cluster {
     Cluster::builder().binary(Some(earlier)).prepare().await
 }
 
-/// Lets the earlier server form the cluster in `format`, and starts the load.
-async fn form_in(cluster: &mut Cluster, format: u64) -> Writers {
-    cluster[0].add_args(["-initial-format", &format.to_string()]);
-    cluster.form().await;
-    // Only the earlier server knows that flag.
-    let usual = cluster[0].usual_args();
-    cluster[0].set_args(usual);
-    let writers = Writers::start(&cluster.addresses(), CLIENTS);
-    settle(cluster, &writers).await;
-    assert_format(&cluster[0], format).await;
-    writers
-}
-
-/// A cluster of format 3 with one upgraded follower. Its leader cannot switch, because the earlier
-/// server asks every member, and a read replica is dead.
+/// A cluster of format 5 with one upgraded follower. Its leader does not switch, because it has
+/// `-keep-format`, and a read replica is dead.
 struct PendingSwitch {
     writers: Writers,
     upgraded: usize,
@@ -49,11 +37,14 @@ struct PendingSwitch {
 
 impl PendingSwitch {
     async fn of(cluster: &mut Cluster) -> Self {
-        let writers = form_in(cluster, 3).await;
+        cluster[0].add_args(["-keep-format"]);
+        cluster.form().await;
+        transfer(cluster, 0).await;
+        let writers = Writers::start(&cluster.addresses(), CLIENTS);
+        settle(cluster, &writers).await;
         let replica = cluster.start_read_replica(&[]).await;
         cluster[replica].kill();
-        let followers = cluster.followers().await;
-        let (upgraded, other) = (followers[0], followers[1]);
+        let (upgraded, other) = (1, 2);
         stop(&mut cluster[upgraded]).await;
         cluster[upgraded].set_binary(None);
         cluster[upgraded].spawn();
@@ -93,33 +84,6 @@ async fn assert_nothing_lost(cluster: &Cluster, writers: Writers, id: &str, case
 }
 
 #[tokio::test]
-async fn an_earlier_leader_switches_for_an_upgraded_follower_and_all_nodes_can_go_back() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
-    for format in [3, 4] {
-        let mut cluster = prepare(&earlier).await;
-        let writers = form_in(&mut cluster, format).await;
-        let first = cluster.followers().await[0];
-        restart(&mut cluster, first, None).await;
-        let id = assert_switched(&cluster, first).await;
-
-        // Each version starts from a snapshot that the other has written.
-        let (second, third) = ((first + 1) % 3, (first + 2) % 3);
-        let upgrades = [second, third].map(|node| (node, None));
-        let ways_back = [first, second, third].map(|node| (node, Some(earlier.as_path())));
-        for (node, binary) in upgrades.into_iter().chain(ways_back) {
-            let snapshot = cluster[node].post("/api/cluster/snapshot", "").await;
-            snapshot.expect_status(200);
-            restart(&mut cluster, node, binary).await;
-            settle(&cluster, &writers).await;
-        }
-        let case = format!("from {format} by the earlier server, and the way back");
-        assert_nothing_lost(&cluster, writers, &id, &case).await;
-    }
-}
-
-#[tokio::test]
 async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_members() {
     let Some(earlier) = settings::earlier_binary() else {
         return left_out("cargo xtask rolling");
@@ -127,11 +91,18 @@ async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_
     let mut cluster = prepare(&earlier).await;
     let pending = PendingSwitch::of(&mut cluster).await;
     let upgraded = pending.upgraded;
-    // The leader would apply these, although its format cannot store them.
-    for write in [grant_request(HOUR_MS), Request::put("/api/keys/%2Fa", "1")] {
-        assert_problem(&cluster[upgraded].send(&write).await, 503, "no_leader");
-    }
-    assert_format(&cluster[upgraded], 3).await;
+    let reasons = [
+        "`node0` (runs with -keep-format)",
+        "`node3` (is unreachable)",
+        "run it without -keep-format",
+    ];
+    cluster[upgraded].wait_logs(&reasons).await;
+    let refusal = cluster[upgraded].put("/api/keys/a", "1").await;
+    assert_problem(&refusal, 503, "no_leader");
+    let detail = refusal.text();
+    assert!(reasons.iter().all(|it| detail.contains(it)), "{detail}");
+    assert_eq!(cluster[upgraded].get("/readyz").await.status, 503);
+    assert_format(&cluster[upgraded], OLD_FORMAT).await;
 
     cluster[pending.other].kill();
     transfer(&cluster, upgraded).await;
@@ -142,6 +113,23 @@ async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_
     }
     let id = assert_switched(&cluster, upgraded).await;
     assert_nothing_lost(&cluster, pending.writers, &id, "with dead members").await;
+}
+
+#[tokio::test]
+async fn the_earlier_leader_switches_once_the_steps_of_the_refusal_are_taken() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    let mut cluster = prepare(&earlier).await;
+    let pending = PendingSwitch::of(&mut cluster).await;
+    transfer(&cluster, pending.other).await;
+    let usual = cluster[0].usual_args();
+    cluster[0].set_args(usual);
+    restart(&mut cluster, 0, Some(&earlier)).await;
+    cluster[pending.replica].start().await;
+    let id = assert_switched(&cluster, pending.upgraded).await;
+    assert_eq!(cluster.leader().await, pending.other);
+    assert_nothing_lost(&cluster, pending.writers, &id, "by the earlier server").await;
 }
 
 /// Kills the leader as soon as it begins to store the switch. Depending on the moment, the entry is

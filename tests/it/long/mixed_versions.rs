@@ -1,18 +1,22 @@
 //! Raft between two versions, with each as the leader: transfers, changes of the voters, snapshots,
-//! reads and waiters. `cargo xtask rolling COMMIT` provides the earlier server.
+//! reads, waiters, tokens and history. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use conclave_tests::api::locks::{SOON, connect, connection, hold};
+use conclave_tests::api::watch::put;
 use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
 use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::linearizability::{self, SearchLimits};
+use conclave_tests::load::repeats::under;
 use conclave_tests::report::{left_out, measured};
 use conclave_tests::spread::Spread;
-use conclave_tests::{Cluster, Writers, settings, wait_for};
+use conclave_tests::{Cluster, Request, Writers, settings, wait_for};
 use futures::future::join_all;
+use serde_json::json;
 
+use crate::guarantees::member_history::trim;
 use crate::process::rolling::{CLIENTS, settle, transfer};
 
 /// Freezes and restarts of each node as the leader.
@@ -30,10 +34,6 @@ async fn start(builder: Builder, first: Option<&Path>, others: Option<&Path>) ->
     let builder = builder.args(&["-snapshot-log-keep", "0"]);
     let mut cluster = builder.binary(others).prepare().await;
     cluster[0].set_binary(first);
-    if first.is_none() {
-        // A new cluster would otherwise have a data format that the earlier server cannot read.
-        cluster[0].add_args(["-keep-format"]);
-    }
     cluster.form().await;
     cluster
 }
@@ -155,6 +155,57 @@ async fn a_waiter_on_a_lagging_node_gets_its_grant_under_a_leader_of_the_other_v
         written.expect_status(201);
         drop(holder);
         waiter.expect("granted", RECOVERED_WITHIN).await;
+    }
+}
+
+#[tokio::test]
+async fn the_other_version_gets_the_name_of_a_token_and_reports_its_use() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
+        let cluster = start(Cluster::builder().secured(), first, others).await;
+        transfer(&cluster, 0).await;
+        let (leader, follower) = (&cluster[0], &cluster[1]);
+        for (name, writer, lister) in [
+            ("a", follower, leader),
+            ("b", follower, leader),
+            ("c", leader, follower),
+        ] {
+            let record = json!({"name": name, "allow": ["write:"]}).to_string();
+            let created = leader.post("/api/tokens", &record).await.expect_status(201);
+            let token = created.json()["token"].take();
+
+            // Without the token's name, the id would meet that of the token before.
+            let write = under("same", Request::put(&format!("/api/keys/{name}"), "1"));
+            let written = writer
+                .send(&write.token(token.as_str().expect("a token")))
+                .await;
+            written.expect_status(201);
+
+            let list = lister.get("/api/tokens").await.expect_status(200).json();
+            let mut rows = list["recorded"].as_array().expect("rows").iter();
+            let row = rows.find(|it| it["name"] == name).expect("a row");
+            assert!(row["last_used_ms"].is_u64(), "{list}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_node_reads_the_history_of_the_other_version() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
+        let mut cluster = Cluster::builder().nodes(2).binary(others).prepare().await;
+        cluster[0].set_binary(first);
+        cluster[0].add_args(["-history-revisions", "1"]);
+        cluster.form().await;
+        let node = &cluster[0];
+        let early = put(node, "a", "early").await;
+        trim(node, put(node, "a", "late").await).await;
+        let read = node.get(&format!("/api/keys/a?revision={early}")).await;
+        assert_eq!(read.expect_status(200).text(), "early");
     }
 }
 

@@ -7,7 +7,7 @@ use conclave_tests::cluster::usage::open_connections;
 use conclave_tests::{Cluster, wait_for};
 use tokio::time::timeout;
 
-use super::handshakes::{LinkPurpose, PROCESS_REPORT, WELCOME, greet, hello, raft_address};
+use super::handshakes::{LinkPurpose, WELCOME, greet, hello, introduction, raft_address};
 
 /// Number of half-open connections. Exceeds a node's connection limit.
 const CONNECTIONS: usize = 700;
@@ -25,7 +25,7 @@ async fn connections_of_a_peer_that_vanished_do_not_keep_it_out() {
     let (from, to) = (cluster[leader].status().await, cluster[node].status().await);
     let address = raft_address(&to);
     let hellos = [LinkPurpose::Append, LinkPurpose::Control]
-        .map(|purpose| [hello(purpose, &from, &to), PROCESS_REPORT.to_vec()].concat());
+        .map(|purpose| [hello(purpose, &from, &to), introduction(&from)].concat());
     let mut connections = Vec::new();
     for hello in hellos.iter().cycle().take(CONNECTIONS) {
         let greeted = timeout(ANSWERED_WITHIN, greet(&cluster[leader], address, hello)).await;

@@ -1,20 +1,18 @@
-//! The handshake of the peer protocol, written by hand. A member whose handshake lacks the process
-//! report is too old to be mixed in.
+//! The handshake of the peer protocol, written by hand. A member whose handshake lacks the JSON
+//! introduction is too old to be mixed in.
 
 use std::io;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::secured::{NodeStream, connect_as_peer};
 use conclave_tests::{Cluster, TestNode, run_node, wait_for};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 /// The first byte of the answer to a handshake.
 pub(super) const WELCOME: u8 = 0;
 const REFUSED: u8 = 1;
-/// Ends a member's first frame in the previous release: a process number, and the uptime.
-pub(super) const PROCESS_REPORT: [u8; 2] = [7, 9];
 const TOO_OLD: &str = "too old to be mixed with";
 
 #[derive(Clone, Copy)]
@@ -35,14 +33,24 @@ fn push_text(frame: &mut Vec<u8>, text: &str) {
     frame.extend(text.bytes());
 }
 
-/// Adds what the member with this status reports about itself, up to its process report.
-fn push_introduction(frame: &mut Vec<u8>, status: &Value) {
-    push_text(frame, raft_address(status));
-    // A round trip of 50 ms, no memory limit, the mark of the data format, format 6, and "may vote".
-    frame.extend([50, 0, 0x01, 0xff, 6, 0]);
+/// Returns what ends the first frame of the member with this status.
+pub(super) fn introduction(status: &Value) -> Vec<u8> {
+    let fields = json!({"release": [0, 9, 0], "raft": raft_address(status), "round_trip_ms": 50});
+    let json = fields.to_string();
+    let length = u16::try_from(json.len()).expect("a short text");
+    [json.as_bytes(), &length.to_be_bytes(), b"conclave"].concat()
 }
 
-/// Builds a handshake between the members with these statuses, without the process report.
+/// Returns what 0.8.0 sends in place of [`introduction`].
+fn old_introduction(status: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    push_text(&mut bytes, raft_address(status));
+    // A round trip of 50 ms, no memory limit, a mark, format 5, "may vote", a process and its uptime.
+    bytes.extend([50, 0, 0x01, 0xff, 5, 0, 7, 9]);
+    bytes
+}
+
+/// Builds a handshake between the members with these statuses, without the introduction.
 pub(super) fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
     let id = |status: &Value| {
         let id = status["id"].as_u64().and_then(|id| u8::try_from(id).ok());
@@ -56,7 +64,6 @@ pub(super) fn hello(purpose: LinkPurpose, from: &Value, to: &Value) -> Vec<u8> {
     frame.push(id(from));
     push_text(&mut frame, text("node"));
     frame.push(id(to));
-    push_introduction(&mut frame, from);
     frame
 }
 
@@ -91,7 +98,11 @@ pub(super) async fn greet(
 async fn a_member_that_is_too_old_is_refused_by_name() {
     let cluster = Cluster::builder().nodes(2).start().await;
     let (from, to) = (cluster[1].status().await, cluster[0].status().await);
-    let hello = hello(LinkPurpose::Control, &from, &to);
+    let hello = [
+        hello(LinkPurpose::Control, &from, &to),
+        old_introduction(&from),
+    ]
+    .concat();
     let greeted = greet(&cluster[1], raft_address(&to), &hello).await;
     let (_, answer) = greeted.expect("an answer");
     let reason = String::from_utf8_lossy(&answer);
@@ -102,28 +113,41 @@ async fn a_member_that_is_too_old_is_refused_by_name() {
     );
 }
 
-/// Answers every handshake as an old release of the member with this status does.
-async fn welcome_as_old_member(listener: TcpListener, status: Value) {
-    let mut welcome = vec![WELCOME];
-    push_introduction(&mut welcome, &status);
+/// Gives this answer to every handshake.
+async fn answer_as_old_member(listener: TcpListener, answer: Vec<u8>) {
     while let Ok((mut stream, _)) = listener.accept().await {
-        let welcome = welcome.clone();
+        let answer = answer.clone();
         tokio::spawn(async move {
             receive(&mut stream).await?;
-            send(&mut stream, &welcome).await
+            send(&mut stream, &answer).await
         });
     }
 }
 
 #[tokio::test]
-async fn the_status_names_a_member_that_is_too_old() {
+async fn the_status_names_an_old_member_that_accepts_the_handshake() {
+    assert_named_as_too_old(|status| [vec![WELCOME], old_introduction(status)].concat()).await;
+}
+
+/// 0.8.0 cannot read the introduction, and takes its sender for the older one.
+#[tokio::test]
+async fn the_status_names_an_old_member_that_refuses_the_handshake() {
+    let mut refusal = vec![REFUSED];
+    push_text(
+        &mut refusal,
+        "`node0` runs a version that reads only format 3",
+    );
+    assert_named_as_too_old(|_| refusal).await;
+}
+
+async fn assert_named_as_too_old(answer: impl FnOnce(&Value) -> Vec<u8>) {
     let mut cluster = Cluster::start().await;
     let old = cluster.followers().await[0];
     let status = cluster[old].status().await;
     cluster[old].kill();
     let listener = TcpListener::bind(raft_address(&status)).await;
     let listener = listener.expect("the member's port");
-    let old_member = tokio::spawn(welcome_as_old_member(listener, status));
+    let old_member = tokio::spawn(answer_as_old_member(listener, answer(&status)));
 
     let name = cluster[old].name();
     for address in cluster.addresses() {

@@ -214,7 +214,7 @@ async fn versions_found_a_cluster(earlier: &Path) {
         }
         cluster.wait_formed(&[0, 1, 2], READY_WITHIN).await;
         for node in cluster.nodes() {
-            assert_format(node, 5).await;
+            assert_format(node, 6).await;
         }
         cluster.assert_converged().await;
     }

@@ -230,10 +230,7 @@ fn refusal(problem: &Problem, outcome: &str) -> UserMessage {
     };
     // These reasons tell the user what to change.
     let is_advice = matches!(problem.code.status(), 401 | 403 | 412 | 413)
-        || matches!(
-            problem.code,
-            ErrorCode::QuotaExceeded | ErrorCode::FormatHeldBack
-        );
+        || matches!(problem.code, ErrorCode::QuotaExceeded);
     let mut message = if is_advice {
         format!("{meaning}: {}.", reason.trim_end_matches('.')).into()
     } else {
@@ -297,7 +294,6 @@ const fn meaning(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NotCaughtUp | ErrorCode::Starting => "The node is not ready yet",
         ErrorCode::Draining => "The node is stopping",
         ErrorCode::QuotaExceeded => "Quota exceeded",
-        ErrorCode::FormatHeldBack => "Not available yet",
         ErrorCode::DiskFull => "Disk full",
         ErrorCode::MemoryFull => "Memory limit reached (delete keys, or raise the limit)",
         ErrorCode::OutcomeUnknown | ErrorCode::ChangeUnfinished => "Outcome unknown",
@@ -445,13 +441,9 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_quota_and_a_held_format_show_their_reason_at_once() {
-        for (code, start) in [
-            (ErrorCode::QuotaExceeded, "Quota exceeded"),
-            (ErrorCode::FormatHeldBack, "Not available yet"),
-        ] {
-            let parts = refused(code).of_write().message().into_parts();
-            assert_eq!(parts, (format!("{start}: what the node said."), None));
-        }
+    fn a_quota_shows_its_reason_at_once() {
+        let failure = refused(ErrorCode::QuotaExceeded).of_write();
+        let text = "Quota exceeded: what the node said.".to_owned();
+        assert_eq!(failure.message().into_parts(), (text, None));
     }
 }

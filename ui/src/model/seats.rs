@@ -153,8 +153,6 @@ pub(crate) mod tests {
             secret_ids: Vec::new(),
             healed: None,
             demo: false,
-            keep_format: false,
-            format_switch: None,
             erasure: None,
             raft_leader: None,
             suspended: None,

@@ -2,18 +2,15 @@
 
 use clap::Args;
 use conclave_shared::ClusterStatus;
-use conclave_shared::api::format::FormatSwitch;
 
+use super::CommandResult;
 use super::connection::ClusterFlags;
 use super::terminal::print_line;
-use super::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
-use crate::util::text::escape_controls;
 
 pub(super) const HELP: &str = "\
-The data format decides which releases can read a cluster's data. An upgraded cluster switches at
-the first request that needs the new format, or 24 hours after the upgrade. Until then, standard
-error says when, or which members hold the switch back.
+The data format decides which releases can read a cluster's data. This release runs only format 6.
+A cluster with older data switches to it before it takes a write.
 
 Examples:
   conclave format
@@ -35,8 +32,5 @@ pub(super) async fn run(flags: DataFormatFlags) -> CommandResult {
     let format = statuses.filter_map(|status| status.format).max();
     let silent = || ToolError::new(Status::Unavailable, "no member has reported its status");
     print_line(&format.ok_or_else(silent)?.to_string())?;
-    if let Some(switch) = FormatSwitch::of(&view.members) {
-        say(&escape_controls(&switch.to_string()));
-    }
     Ok(0)
 }

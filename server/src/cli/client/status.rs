@@ -6,7 +6,6 @@ use std::time::Duration;
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::SecurityMode;
-use conclave_shared::api::format::FormatSwitch;
 use conclave_shared::verdict::{HealthVerdict, Tone};
 use conclave_shared::{ClusterStatus, NodeStatus};
 use futures::StreamExt as _;
@@ -93,9 +92,6 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
         print_backups(&view)?;
         print_security(&view)?;
         erasure::print_unfinished(&view)?;
-        if let Some(switch) = FormatSwitch::of(&view.members) {
-            print_line(&escape_controls(&format!("Note: {switch}.")))?;
-        }
     }
     Ok(if has_failed { NO } else { 0 })
 }

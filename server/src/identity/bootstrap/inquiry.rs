@@ -260,11 +260,7 @@ impl<'a> Inquiry<'a> {
             id: self.identity.id,
             raft: raft.to_owned(),
         };
-        let asked = Box::pin(ask_advertised_address(
-            &address,
-            asker(config),
-            &self.own.raft,
-        ));
+        let asked = Box::pin(ask_advertised_address(&address, asker(config)));
         runtime::timeout(answer_limit(config), asked)
             .await
             .ok()?

@@ -2,7 +2,7 @@
 //!
 //! That member may only be rebooting, and this node may be the result of a copied command. So the node
 //! needs evidence that it is the member's successor. The leader decides whether the member is silent.
-//! It cannot see the evidence, and a leader before 0.9.0 would not ask for any.
+//! It cannot see the evidence.
 
 use conclave_shared::{MemberAddress, NodeStatus};
 

@@ -72,12 +72,7 @@ impl Addresses {
         self.processes.lock().is_in_memory(id)
     }
 
-    /// See [`crate::node::PeerClient::has_own_release`].
-    pub(in crate::network) fn has_own_release(&self, id: NodeId) -> bool {
-        self.processes.lock().has_own_release(id)
-    }
-
-    /// Records a member's release, process, voting mode and `-round-trip`. Warns if the last differs
+    /// Records a member's process, voting mode and `-round-trip`. Warns if the last differs
     /// from this node's, unless one of the two is a non-voter.
     pub(in crate::network) fn note_settings(
         &self,
@@ -85,9 +80,6 @@ impl Addresses {
         sender: &Introduction,
         local: &LocalNode,
     ) {
-        self.processes
-            .lock()
-            .note_release(id, sender.has_own_release());
         if let Some(process) = sender.process {
             self.processes.lock().note(id, process);
         }

@@ -255,9 +255,7 @@ impl DialContext {
             greeted => greeted?,
         };
         let name = self.addresses.get(hello.to).map(|member| member.name);
-        let too_old = answer
-            .sender
-            .too_old(name.as_deref().unwrap_or(&address), &self.local);
+        let too_old = answer.sender.too_old(name.as_deref().unwrap_or(&address));
         let (reason, is_refusal) = match answer.message {
             HelloAck::Welcome if let Some(reason) = too_old => (reason, true),
             HelloAck::Welcome => {

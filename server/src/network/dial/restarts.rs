@@ -55,8 +55,6 @@ pub(super) struct MemberProcesses {
     restarts: VecDeque<(NodeId, Instant)>,
     /// The members that run with `-inmem`. Such a member has only one process.
     in_memory: VecDeque<NodeId>,
-    /// The members whose latest handshake has shown this node's release, or a later one.
-    with_own_release: VecDeque<NodeId>,
 }
 
 impl MemberProcesses {
@@ -80,17 +78,6 @@ impl MemberProcesses {
 
     pub(super) fn is_in_memory(&self, id: NodeId) -> bool {
         self.in_memory.contains(&id)
-    }
-
-    pub(super) fn note_release(&mut self, id: NodeId, is_own: bool) {
-        self.with_own_release.retain(|member| *member != id);
-        if is_own {
-            push_bounded(&mut self.with_own_release, id);
-        }
-    }
-
-    pub(super) fn has_own_release(&self, id: NodeId) -> bool {
-        self.with_own_release.contains(&id)
     }
 
     pub(super) fn take_restarts(&mut self) -> Vec<(NodeId, Instant)> {
@@ -120,16 +107,5 @@ mod tests {
         let members: Vec<_> = processes.take_restarts().iter().map(|it| it.0).collect();
         assert_eq!(members, [1, 1]);
         assert_eq!(processes.take_restarts(), []);
-    }
-
-    #[test]
-    fn the_latest_handshake_shows_the_release() {
-        let mut processes = MemberProcesses::default();
-        assert!(!processes.has_own_release(1));
-        for is_own in [true, true, false, true] {
-            processes.note_release(1, is_own);
-            assert_eq!(processes.has_own_release(1), is_own);
-        }
-        assert!(!processes.has_own_release(2));
     }
 }

@@ -13,7 +13,6 @@ use crate::network::wire::{
     send, within,
 };
 use crate::security::NodeSecurity;
-use crate::state::CLUSTER_FORMAT;
 
 /// Handles formation requests in every phase of the node.
 pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
@@ -64,6 +63,5 @@ pub(in crate::network) async fn answer(
     send(&mut connection, &HelloAck::Welcome).await?;
     let question: FormFrame = within(HANDSHAKE, receive(&mut connection)).await?;
     let reply: FormReply = answer(question).await;
-    // Without the format after the reply, a founder of 0.8.0 would start in the first one.
-    send(&mut connection, &(reply, CLUSTER_FORMAT)).await
+    send(&mut connection, &reply).await
 }

@@ -43,16 +43,15 @@ pub(super) async fn invite(
         }
         HelloAck::Welcome => return Err(not_waiting("unexpected handshake reply".to_owned())),
     };
+    if let Some(reason) = answer.sender.too_old(&member.name) {
+        return Err(ServiceError::InvalidArgument(reason.text));
+    }
     let joining = InvitedNode {
         member: member.clone(),
         id: has,
         voting: answer.sender.voting(),
     };
     let invitation = make(joining).await?;
-    // Checked only now: by allocating the id, a new leader has applied every earlier entry.
-    if let Some(reason) = answer.sender.too_old(&member.name, &local) {
-        return Err(ServiceError::InvalidArgument(reason.text));
-    }
     let id = invitation.id;
     if has.is_some() {
         return Ok((member, id));

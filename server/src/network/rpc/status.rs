@@ -58,14 +58,8 @@ pub async fn ask_for_entry(
 /// # Errors
 ///
 /// As [`ask_status`].
-pub async fn ask_advertised_address(
-    peer: &PeerAddress,
-    asker: LocalNode,
-    own_raft: &str,
-) -> io::Result<String> {
-    // A node of 0.8.0 introduces itself only to a caller that does the same.
-    let raft = own_raft.to_owned();
-    let (_, welcome) = connect(peer, LocalNode { raft, ..asker }).await?;
+pub async fn ask_advertised_address(peer: &PeerAddress, asker: LocalNode) -> io::Result<String> {
+    let (_, welcome) = connect(peer, asker).await?;
     Ok(welcome.sender.raft.ok_or(io::ErrorKind::InvalidData)?)
 }
 

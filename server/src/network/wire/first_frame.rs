@@ -1,7 +1,7 @@
 //! The first frame of a connection: a message, and then the sender's [`Introduction`].
 //!
 //! The introduction is a JSON object at the end of the frame, followed by its length and by
-//! [`END_MARK`]. It is found from the end, so other bytes may stand between the message and it.
+//! [`END_MARK`]. It is found from the end, because 0.9.0 puts other bytes before it.
 
 use std::io;
 use std::time::Duration;
@@ -14,11 +14,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::release::Release;
-use super::{Connection, LocalNode, USUAL_BYTES, previous_release, receive_frame, split};
+use super::{Connection, LocalNode, USUAL_BYTES, receive_frame, split};
 use crate::network::dial::restarts::ProcessReport;
 use crate::node::{Reason, VotingMode};
 use crate::runtime::clock;
-use crate::state::HIGHEST_FORMAT;
+use crate::state::CLUSTER_FORMAT;
 use crate::util::encoding;
 
 /// The last bytes of a frame with an introduction.
@@ -30,12 +30,13 @@ const END_MARK: &[u8] = b"conclave";
 #[serde(default)]
 pub(in crate::network) struct Introduction {
     /// `None` for a node that is too old to show its release.
-    pub(super) release: Option<Release>,
-    pub(super) highest_format: u8,
-    pub(super) is_non_voter: bool,
+    release: Option<Release>,
+    /// A member of 0.9.0 refuses a node that cannot read the cluster's data format.
+    highest_format: u8,
+    is_non_voter: bool,
     /// The current Raft address; `None` for a non-member.
     pub(in crate::network) raft: Option<String>,
-    pub(super) round_trip_ms: u64,
+    round_trip_ms: u64,
     pub(in crate::network) memory: Option<MemoryLimit>,
     pub(in crate::network) process: Option<ProcessReport>,
     /// The node runs with `-inmem`.
@@ -46,7 +47,7 @@ impl Introduction {
     fn of(local: &LocalNode) -> Self {
         Self {
             release: Some(Release::OWN),
-            highest_format: HIGHEST_FORMAT,
+            highest_format: CLUSTER_FORMAT,
             is_non_voter: local.voting == VotingMode::NonVoter,
             raft: Some(local.raft.clone()).filter(|raft| !raft.is_empty()),
             round_trip_ms: clock::millis(local.round_trip),
@@ -68,26 +69,13 @@ impl Introduction {
         }
     }
 
-    pub(in crate::network) fn has_own_release(&self) -> bool {
-        self.release.is_some_and(Release::is_own_or_later)
-    }
-
     /// Returns a refusal if the sender, named `peer`, cannot be a member beside this node.
-    pub(in crate::network) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<Reason> {
+    pub(in crate::network) fn too_old(&self, peer: &str) -> Option<Reason> {
         let (own, previous) = (Release::OWN, Release::PREVIOUS);
-        if self.release < Some(previous) {
+        (self.release < Some(previous)).then(|| {
             let text = format!(
                 "`{peer}` runs a release that is too old to be mixed with {own}: upgrade all nodes \
                  to {previous} first, or stop all nodes and upgrade them together"
-            );
-            return Some(Reason::new(Cause::TooOld, text));
-        }
-        let format = local.state.as_ref()?.read(|view| view.state.format());
-        (self.highest_format < format).then(|| {
-            let text = format!(
-                "the cluster has data format {format}, and `{peer}` runs a version that reads only \
-                 format {}: upgrade `{peer}`",
-                self.highest_format
             );
             Reason::new(Cause::TooOld, text)
         })
@@ -107,7 +95,7 @@ impl<T: DeserializeOwned> FirstFrame<T> {
         let (message, rest) = split(frame)?;
         let sender = match json_at_end(rest) {
             Some(json) => serde_json::from_slice(json)?,
-            None => previous_release::read_introduction(rest),
+            None => Introduction::default(),
         };
         Ok(Self { message, sender })
     }
@@ -122,7 +110,6 @@ fn json_at_end(bytes: &[u8]) -> Option<&[u8]> {
 fn encode<T: Serialize>(message: &T, sender: &Introduction) -> io::Result<Vec<u8>> {
     let mut frame = Vec::with_capacity(USUAL_BYTES);
     encoding::append(message, &mut frame)?;
-    previous_release::write_introduction(sender, &mut frame)?;
     let json = serde_json::to_vec(sender)?;
     let length = u16::try_from(json.len()).map_err(io::Error::other)?;
     frame.extend([&json[..], &length.to_be_bytes(), END_MARK].concat());
@@ -172,30 +159,37 @@ mod tests {
         for local in [member, LocalNode::default()] {
             let sent = Introduction::of(&local);
             assert_eq!(read(&encode(&HelloAck::Welcome, &sent).unwrap()), sent);
-            assert_eq!(sent.too_old("n", &local), None);
+            assert_eq!(sent.too_old("n"), None);
         }
     }
 
     /// The next release must keep these names.
     #[test]
-    fn a_later_release_may_add_fields_and_leave_out_the_positional_form() {
+    fn a_later_release_may_add_fields() {
         let sender = read(&welcome(
-            r#"{"release":[0,10,0],"highest_format":7,"is_non_voter":true,"raft":"h:1",
+            r#"{"release":[0,11,0],"highest_format":7,"is_non_voter":true,"raft":"h:1",
                 "round_trip_ms":250,"memory":{"bytes":9,"capacity":4},"is_in_memory":true,
                 "process":{"number":7,"uptime_ms":9},"unknown":[1]}"#,
         ));
-        assert_eq!(sender.release.unwrap().to_string(), "0.10.0");
+        assert_eq!(sender.release.unwrap().to_string(), "0.11.0");
         assert_eq!(sender.raft.as_deref(), Some("h:1"));
         assert_eq!((sender.highest_format, sender.round_trip_ms), (7, 250));
         assert_eq!(sender.memory.unwrap().capacity, 4);
         assert!(sender.is_non_voter && sender.is_in_memory && sender.process.is_some());
-        assert_eq!(sender.too_old("n", &LocalNode::default()), None);
+        assert_eq!(sender.too_old("n"), None);
+    }
+
+    #[test]
+    fn the_previous_release_has_other_bytes_before_its_introduction() {
+        let frame = welcome(r#"{"release":[0,9,0],"highest_format":6}"#);
+        let frame = [&frame[..1], b"\x01\xff\x06\x00", &frame[1..]].concat();
+        assert_eq!(read(&frame).too_old("n"), None);
     }
 
     #[test]
     fn a_release_before_the_previous_one_is_refused() {
-        for frame in [welcome(r#"{"release":[0,7,9]}"#), b"\x00".to_vec()] {
-            let refusal = read(&frame).too_old("n", &LocalNode::default()).unwrap();
+        for frame in [welcome(r#"{"release":[0,8,9]}"#), b"\x00".to_vec()] {
+            let refusal = read(&frame).too_old("n").unwrap();
             assert_eq!(refusal.cause, Some(Cause::TooOld));
             assert!(refusal.text.contains("`n` runs a release that is too old"));
         }

@@ -15,7 +15,7 @@ use crate::node::consensus::Facts;
 use crate::node::{CallError, Node, NodeStamp, PeerReply, PeerRequest, Reason};
 use crate::raft::{Member, NodeId};
 use crate::runtime::clock;
-use crate::state::{HIGHEST_FORMAT, StateView};
+use crate::state::{CLUSTER_FORMAT, StateView};
 
 /// Longest wait for one member's status.
 const MEMBER_WAIT: Duration = Duration::from_millis(800);
@@ -68,7 +68,6 @@ impl Node {
 
     /// Returns this node's status without contacting any peer.
     #[must_use]
-    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     pub fn status(&self) -> NodeStatus {
         let (inner, facts, view) = (&*self.0, self.facts(), self.state_stats());
         let (progress, syncs) = (inner.consensus.progress(), inner.consensus.syncs());
@@ -133,9 +132,7 @@ impl Node {
             demo: inner.options.is_demo,
             joint: facts.joint,
             format: Some(view.format),
-            highest_format: Some(HIGHEST_FORMAT),
-            keep_format: inner.options.keep_format,
-            format_switch: self.own_part_of_switch(view.format),
+            highest_format: Some(CLUSTER_FORMAT),
             erasure: self.erasure_status(),
             leases: view.leases,
             etcd: inner.options.etcd.clone(),

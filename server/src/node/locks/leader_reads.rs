@@ -67,9 +67,6 @@ impl Node {
         leader: Leader,
         batch: Batch,
     ) -> Result<BatchOutcome, ServiceError> {
-        if self.needs_logged_questions(&leader) {
-            return self.read_through_log(batch).await;
-        }
         let request = PeerRequest::ReadBatch(batch);
         match self.forward_lock_read(&leader, request).await? {
             PeerReply::BatchRead(outcome) => Ok(outcome),

@@ -13,7 +13,6 @@ mod hold;
 mod leader_reads;
 mod owner;
 mod polling;
-mod previous_release;
 mod queued_keys;
 
 use std::collections::BTreeMap;

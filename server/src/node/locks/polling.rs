@@ -49,12 +49,12 @@ impl WaiterQuestion {
 /// pile up on a slow link.
 pub(in crate::node) async fn poll_for_waiters(node: Node) {
     let mut pause = POLL_INTERVAL;
-    for round in 0_usize.. {
+    loop {
         runtime::sleep(pause).await;
         let began = clock::now();
         node.look_up_old_grants();
         if node.needs_leaders_state() {
-            node.poll_leader(round).await;
+            node.poll_leader().await;
         }
         pause = POLL_INTERVAL.saturating_sub(clock::since(began));
     }
@@ -91,14 +91,11 @@ impl ClaimRenewer {
 }
 
 impl Node {
-    async fn poll_leader(&self, round: usize) {
+    async fn poll_leader(&self) {
         let facts = self.facts();
         let Some(leader) = &facts.leader else {
             return;
         };
-        if self.needs_logged_questions(leader) {
-            return self.poll_through_log(round).await;
-        }
         let claims = self.0.claims.open_claims();
         let claims = claims.chunks(WAITERS_PER_QUESTION);
         let keys = self.0.claims.queued_keys.all();

@@ -143,7 +143,7 @@ impl Node {
     }
 
     /// Ends the waits of those keys that a committed entry shows to be first or gone.
-    pub(super) async fn confirm_keys(&self, waiters: &[(WaiterId, QueuedKey)]) {
+    async fn confirm_keys(&self, waiters: &[(WaiterId, QueuedKey)]) {
         let batches = waiters.chunks(KEYS_PER_BATCH);
         join_all(batches.map(|batch| self.confirm_key_batch(batch))).await;
     }

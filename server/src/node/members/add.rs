@@ -20,8 +20,6 @@ use crate::runtime;
 use crate::state::{Op, Outcome};
 use crate::util::shell::quoted;
 
-/// The ending of the text for [`Cause::NameAtOtherAddress`].
-const HOLDER_ELSEWHERE: &str = "because the new node has another Raft address";
 /// A member with a longer silence does not count as running, however long a lease is. So a
 /// replacement sees its predecessor as running for too short a time to become a stranger.
 const MAX_HOLDER_SILENCE: Duration = Duration::from_secs(2);
@@ -244,7 +242,7 @@ impl Node {
         if let Some(member) = elsewhere {
             let text = format!(
                 "`{name}` is a member at {}: first run `conclave members remove {}`, \
-                 {HOLDER_ELSEWHERE}",
+                 because the new node has another Raft address",
                 member.raft,
                 quoted(name.as_bytes())
             );
@@ -375,19 +373,6 @@ pub(in crate::node) fn unexpected() -> ServiceError {
     ServiceError::Internal("unexpected reply from the leader".to_owned())
 }
 
-impl JoinRequest {
-    /// Returns true for a `NameInUse` whose only reason is the joining node's address.
-    #[must_use]
-    pub fn lacks_only_address(refusal: &Reason) -> bool {
-        match refusal.cause {
-            Some(cause) => cause == Cause::NameAtOtherAddress,
-            // A follower of 0.8.0 passes on only the text of its leader's refusal. Without this, no
-            // node with a new address could heal through such a follower.
-            None => refusal.text.ends_with(HOLDER_ELSEWHERE),
-        }
-    }
-}
-
 fn is_running_members_name(error: &ServiceError) -> bool {
     error.known_cause() == Some(Cause::NameOfRunningMember)
 }
@@ -404,25 +389,5 @@ fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
     match request.raft.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(()),
         _ => invalid(format!("raft address `{}` is not host:port", request.raft)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_refused_address_lets_a_successor_replace_a_member() {
-        let lacks = JoinRequest::lacks_only_address;
-        assert!(lacks(&Reason::new(Cause::NameAtOtherAddress, "any text")));
-        assert!(!lacks(&Reason::new(
-            Cause::NameOfRunningMember,
-            HOLDER_ELSEWHERE
-        )));
-        assert!(!lacks(&Reason::from("it may still be running")));
-        assert!(
-            lacks(&Reason::from(HOLDER_ELSEWHERE)),
-            "through a follower of 0.8.0"
-        );
     }
 }

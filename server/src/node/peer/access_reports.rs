@@ -33,15 +33,11 @@ impl Node {
         if id == self.0.consensus.id() {
             return self.own_access_report().ok();
         }
-        let call = |request| self.0.peers.call(id, request, REPORT_WAIT);
-        // Two followers may have had no handshake yet, which tells the release.
-        if !self.0.peers.has_own_release(id) {
-            call(PeerRequest::Status).await.ok()?.ok()?;
-        }
-        if !self.0.peers.has_own_release(id) {
-            return None;
-        }
-        match call(PeerRequest::AccessReport).await {
+        let report = self
+            .0
+            .peers
+            .call(id, PeerRequest::AccessReport, REPORT_WAIT);
+        match report.await {
             Ok(Ok(PeerReply::AccessReport(json))) => Some(json),
             _ => None,
         }

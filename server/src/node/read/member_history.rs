@@ -229,9 +229,6 @@ impl Node {
         }
         let mut members = self.other_members();
 
-        // A member of 0.8.0 cannot decode a question.
-        members.retain(|id| self.0.peers.has_own_release(*id));
-
         // Where two states differ, either may be the wrong one, even if no majority has decided.
         members.retain(|id| !self.state_differs_from(*id));
 

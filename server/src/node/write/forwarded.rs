@@ -25,9 +25,7 @@ impl Node {
         delay: ReceiptDelay,
         memory: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
-        self.require_format_for(&proposal.op).await?;
-
-        // A leader of 0.8.0 does not check the format of a forwarded write.
+        // A leader of 0.9.0 would take the write in an older format.
         self.check_format_for(&proposal.op)?;
         let permit = self.admit_write(&proposal.op, memory).await?;
         if !is_large(&proposal.op) {
@@ -59,7 +57,10 @@ impl Node {
     ) -> Result<Answer<Outcome>, ServiceError> {
         let began = clock::now();
         let request_id = proposal.request_id.clone();
-        let request = self.write_request(leader.id, proposal);
+        let request = match proposal.caller.clone() {
+            Some(name) => PeerRequest::WriteAs(name, proposal),
+            None => PeerRequest::Write(proposal),
+        };
         match self.call_leader(leader.id, request).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
                 permit.committed();

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::node::{Node, Proposal};
+use crate::node::Proposal;
 use crate::runtime;
-use crate::state::{Op, RequestId, SHARING_FORMAT};
+use crate::state::{Op, RequestId};
 
 /// Generates request ids from a random per-process part and a counter.
 #[derive(Debug)]
@@ -15,21 +15,15 @@ pub(super) struct RequestIds {
     is_unguessable: bool,
 }
 
-impl Node {
-    /// Adds the token's name to a proposal's id, and to the id that it withdraws. The leader does so,
-    /// because a follower may not have applied the switch to format 6 yet.
-    pub(super) fn with_callers_ids(&self, mut proposal: Proposal) -> Proposal {
-        // An older format has no room for the name. The id then matches every caller.
-        if let Some(name) = proposal.caller.as_deref()
-            && self.format() >= SHARING_FORMAT
-        {
-            proposal.request_id = proposal.request_id.of_caller(Some(name));
-            if let Op::SettleRequest { id } = &mut proposal.op {
-                *id = id.clone().of_caller(Some(name));
-            }
+/// Adds the token's name to a proposal's id, and to the id that it withdraws. The leader does so.
+pub(super) fn with_callers_ids(mut proposal: Proposal) -> Proposal {
+    if let Some(name) = proposal.caller.as_deref() {
+        proposal.request_id = proposal.request_id.of_caller(Some(name));
+        if let Op::SettleRequest { id } = &mut proposal.op {
+            *id = id.clone().of_caller(Some(name));
         }
-        proposal
     }
+    proposal
 }
 
 impl RequestIds {

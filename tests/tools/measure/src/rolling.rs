@@ -13,12 +13,14 @@ use xtask::{
 };
 
 /// Name prefixes of the tests that use the earlier server.
-const TESTS: [&str; 6] = [
+const TESTS: [&str; 8] = [
     "rolling::",
     "mixed_versions::",
     "history_upgrade::",
     "format_switch::",
-    "held_back_switch::",
+    "upgrade_with_locks::",
+    "clients::empty_restart",
+    "client_jobs::locks::",
     "gaps::writes_pause",
 ];
 /// The line that each test prints when it finishes.
@@ -35,7 +37,7 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
     let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
-        .args(["--test", "it", "--", "--nocapture"])
+        .args(["--test", "api", "--test", "it", "--", "--nocapture"])
         .args(TESTS)
         .env(suites::TIER, "long")
         .env("CONCLAVE_BIN", workspace.dev_server())

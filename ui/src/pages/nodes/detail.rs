@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{NodeStatus, api::format::FormatSwitch};
+use conclave_shared::NodeStatus;
 use leptos::prelude::*;
 
 use super::{Nodes, denied};
@@ -55,21 +55,10 @@ pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>
         let ms = nodes.live.now.get().saturating_sub(dated()?.1);
         (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
-    let switch = Memo::new(move |_| {
-        let switch = nodes
-            .live
-            .cluster
-            .get()
-            .and_then(|it| FormatSwitch::of(&it.members));
-        switch
-            .map(|it| format!("Pending: {it}."))
-            .unwrap_or_default()
-    });
     after(0, || _ = reveal());
     view! {
         <section data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
             <p class="warn" data-testid="node-note" hidden=move || note.read().is_empty()><Prose text=note /></p>
-            <p class="hint" data-testid="node-switch" hidden=move || switch.read().is_empty()><Prose text=switch /></p>
             <Line class="hint" text=move || outdated().unwrap_or_default() />
             <div class="nodes-facts" data-testid="node-facts">
                 <dl class="properties">

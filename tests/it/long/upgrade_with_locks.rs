@@ -1,6 +1,5 @@
-//! The upgrade from the previous release under writes and with held locks: up to the switch to data
-//! format 6, and with `-keep-format` and the way back. `cargo xtask rolling COMMIT` provides the
-//! earlier server.
+//! The upgrade from the previous release and the way back, under writes and with held locks.
+//! `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,7 +8,6 @@ use conclave_tests::api::leases::{HOUR_MS, assert_format};
 use conclave_tests::api::locks::page;
 use conclave_tests::api::watch::put;
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::http::assert_problem;
 use conclave_tests::load::lock_contenders::{Contenders, Contest, judge};
 use conclave_tests::load::repeats::under;
 use conclave_tests::report::{left_out, measured};
@@ -22,7 +20,6 @@ use crate::process::rolling::{CLIENTS, restart, settle, transfer};
 
 const OLD_FORMAT: u64 = 5;
 const NEW_FORMAT: u64 = 6;
-const KEEP_FORMAT: &str = "-keep-format";
 /// The lock that one session holds throughout, while another waits.
 const HELD: &str = "held";
 /// The lock that keeps changing hands.
@@ -41,11 +38,6 @@ async fn answer(node: &TestNode, request: &Request) -> Response {
     .await
 }
 
-/// Returns a request that needs the new format.
-fn increment() -> Request {
-    under("increment", Request::post("/api/keys/counter?add=1", ""))
-}
-
 fn claim(owner: &str) -> Request {
     let body = json!({"owner": owner, "ttl_ms": HOUR_MS, "wait_ms": 1}).to_string();
     under(owner, Request::post(&format!("/api/locks/{HELD}"), body))
@@ -60,8 +52,12 @@ struct UpgradeLoad {
 }
 
 impl UpgradeLoad {
-    async fn start(earlier: &Path) -> (Cluster, Self) {
-        let cluster = Cluster::builder().binary(Some(earlier)).start().await;
+    async fn start(earlier: &Path, format: u64) -> (Cluster, Self) {
+        let mut cluster = Cluster::builder().binary(Some(earlier)).prepare().await;
+        if format == OLD_FORMAT {
+            cluster[0].add_args(["-keep-format"]);
+        }
+        cluster.form().await;
         let grant = answer(&cluster[0], &claim("holder")).await;
         let queued = answer(&cluster[1], &claim("waiter")).await;
         queued.expect_status(423);
@@ -82,7 +78,7 @@ impl UpgradeLoad {
             contenders: Contenders::start(&contest),
             grant: grant.expect_status(200).json(),
         };
-        load.assert_working(&cluster, OLD_FORMAT).await;
+        load.assert_working(&cluster, format).await;
         (cluster, load)
     }
 
@@ -153,67 +149,40 @@ impl UpgradeLoad {
     }
 }
 
-/// Checks that a node refuses the new format, and names the member that holds it back.
-async fn assert_held_back(node: &TestNode, member: &TestNode) {
-    let refusal = answer(node, &increment()).await;
-    assert_problem(&refusal, 409, "format_held_back");
-    let name = format!("`{}`", member.name());
-    assert!(refusal.text().contains(&name), "{refusal:?}");
-}
-
-#[tokio::test]
-async fn the_switch_waits_for_the_last_upgrade_and_keeps_writes_and_locks() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
-    let (mut cluster, load) = UpgradeLoad::start(&earlier).await;
-    for node in 0..2 {
-        load.restart(&mut cluster, node, None, OLD_FORMAT).await;
-    }
-    for leader in 0..3 {
-        transfer(&cluster, leader).await;
-        assert_held_back(&cluster[0], &cluster[2]).await;
-        load.assert_working(&cluster, OLD_FORMAT).await;
-    }
-    load.restart(&mut cluster, 2, None, OLD_FORMAT).await;
-
-    let follower = cluster.followers().await[0];
-    let counted = answer(&cluster[follower], &increment()).await;
-    assert_eq!(counted.expect_status(201).json()["value"], 1);
-    load.assert_working(&cluster, NEW_FORMAT).await;
-
-    // One node replays the switch from its log. Then each starts from a snapshot of the new format.
-    cluster[follower].kill();
-    cluster[follower].start().await;
-    for node in 0..3 {
-        load.restart(&mut cluster, node, None, NEW_FORMAT).await;
-    }
-    load.finish(&cluster, "with the switch").await;
-}
-
-#[tokio::test]
-async fn one_member_with_the_flag_keeps_the_way_back_for_all() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
-    let (mut cluster, load) = UpgradeLoad::start(&earlier).await;
-    cluster[0].add_args([KEEP_FORMAT]);
-    for node in 0..3 {
-        load.restart(&mut cluster, node, None, OLD_FORMAT).await;
-    }
-    for leader in 0..3 {
-        transfer(&cluster, leader).await;
-        assert_held_back(&cluster[1], &cluster[0]).await;
-        load.assert_working(&cluster, OLD_FORMAT).await;
-    }
-
-    // The earlier server does not know the flag.
+/// Upgrades the nodes in this order, and takes all back. Each version leads in each mixture.
+async fn there_and_back(earlier: &Path, format: u64, order: [usize; 3]) {
+    let (mut cluster, load) = UpgradeLoad::start(earlier, format).await;
+    // Without its flag, the earlier server stays in format 5 for a day.
     let usual = cluster[0].usual_args();
     cluster[0].set_args(usual);
-    for node in 0..3 {
-        load.restart(&mut cluster, node, Some(&earlier), OLD_FORMAT)
-            .await;
+    load.restart(&mut cluster, 0, Some(earlier), format).await;
+    transfer(&cluster, 0).await;
+
+    for binary in [None, Some(earlier)] {
+        for node in order {
+            load.restart(&mut cluster, node, binary, NEW_FORMAT).await;
+            transfer(&cluster, node).await;
+            load.assert_working(&cluster, NEW_FORMAT).await;
+        }
     }
-    load.finish(&cluster, "with -keep-format, and the way back")
-        .await;
+    let case = format!("from format {format} in the order {order:?}, and the way back");
+    load.finish(&cluster, &case).await;
+}
+
+#[tokio::test]
+async fn an_upgrade_from_format_6_and_the_way_back_keep_writes_and_locks() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    there_and_back(&earlier, NEW_FORMAT, [1, 0, 2]).await;
+}
+
+#[tokio::test]
+async fn an_upgrade_from_format_5_and_the_way_back_keep_writes_and_locks() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    for order in [[1, 2, 0], [0, 1, 2]] {
+        there_and_back(&earlier, OLD_FORMAT, order).await;
+    }
 }
