@@ -15,12 +15,7 @@ impl Release {
         number(env!("CARGO_PKG_VERSION_PATCH")),
     );
     /// The oldest release that may be mixed into a cluster.
-    pub(super) const PREVIOUS: Self = Self(0, 8, 0);
-
-    /// Returns true for this node's release with any patch number, and for later releases.
-    pub(super) fn is_own_or_later(self) -> bool {
-        self >= Self(Self::OWN.0, Self::OWN.1, 0)
-    }
+    pub(super) const PREVIOUS: Self = Self(0, 9, 0);
 }
 
 const fn number(text: &str) -> u16 {
@@ -44,8 +39,5 @@ mod tests {
     fn only_the_previous_release_may_be_mixed_in() {
         let (own, previous) = (Release::OWN, Release::PREVIOUS);
         assert_eq!((own.0, own.1), (previous.0, previous.1 + 1));
-        assert!(Release(own.0, own.1, 0).is_own_or_later());
-        assert!(Release(own.0, own.1 + 1, 0).is_own_or_later());
-        assert!(!Release(previous.0, previous.1, 9).is_own_or_later());
     }
 }
