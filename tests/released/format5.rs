@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use conclave_tests::TestNode;
 use conclave_tests::api::leases::lease;
 use conclave_tests::etcd::json::encode;
+use conclave_tests::http::assert_problem;
 
 use crate::directories::{self, assert_opened_format};
 use crate::format4::prepare;
@@ -48,6 +49,26 @@ async fn a_directory_of_format_5_is_opened_whole() {
         directories::copy(&recorded("node0"), &cluster[0].data_dir()).unwrap();
         cluster[0].start().await;
         assert_whole(&cluster[0]).await;
+    }
+}
+
+#[tokio::test]
+async fn with_a_full_disk_the_node_serves_reads_and_switches_later() {
+    if recording::target().is_none() {
+        let _turn = Turn::Format5.take().await;
+        let mut cluster = prepare().await;
+        let node = &mut cluster[0];
+        directories::copy(&recorded("node0"), &node.data_dir()).unwrap();
+        node.set_env(&[("CONCLAVE_DISK_RESERVE_BYTES", "1000000GiB")]);
+        node.start().await;
+        node.get("/api/keys?limit=1").await.expect_status(200);
+        assert_problem(&node.put("/api/keys/a", "1").await, 507, "disk_full");
+        assert_eq!(node.status_number("format").await, 5);
+
+        node.stop().await;
+        node.set_env(&[]);
+        node.start().await;
+        assert_whole(node).await;
     }
 }
 

@@ -366,7 +366,7 @@ impl Gateway {
                 Some("the node is catching up")
             }
             Ok(node) if node.is_replacing_voter() => Some(REPLACING_VOTER),
-            Ok(node) if !node.has_cluster_format() => Some(OLD_FORMAT),
+            Ok(node) if node.awaits_format() => Some(OLD_FORMAT),
             Ok(_) => None,
         }
     }
@@ -402,7 +402,7 @@ impl Gateway {
             Ok(node) if node.has_caught_up() && node.is_state_behind() => {
                 Some("the node is behind its cluster")
             }
-            Ok(node) if node.has_caught_up() && !node.has_cluster_format() => Some(OLD_FORMAT),
+            Ok(node) if node.has_caught_up() && node.awaits_format() => Some(OLD_FORMAT),
             Ok(node) if node.has_caught_up() => {
                 node.is_replacing_voter().then_some(REPLACING_VOTER)
             }

@@ -15,7 +15,7 @@ use super::{LEADER_PAUSE, Node, PeerRequest, ServiceError};
 use crate::runtime;
 use crate::state::{CLUSTER_FORMAT, Op};
 
-/// Pause after a leader has refused the switch. That leader asks all members at each attempt.
+/// Pause after a refusal of the switch. A leader of 0.9.0 asks all members at each attempt.
 const REFUSED_PAUSE: Duration = Duration::from_millis(250);
 const NOT_SWITCHED: &str = "the cluster has not switched its data format yet";
 
@@ -24,8 +24,8 @@ const NOT_SWITCHED: &str = "the cluster has not switched its data format yet";
 pub(super) struct FormatState {
     /// The cluster has switched, even if this node has not applied that yet.
     is_settled: AtomicBool,
-    /// The leader's latest refusal, with the steps that end it.
-    refusal: Mutex<Option<String>>,
+    /// Why the latest attempt was refused: `FormatHeldBack` or `DiskFull`.
+    refusal: Mutex<Option<ServiceError>>,
 }
 
 /// The gate for writes.
@@ -40,9 +40,15 @@ impl Node {
     }
 
     /// Returns true once the cluster is known to have the format in which it takes writes.
-    #[must_use]
-    pub fn has_cluster_format(&self) -> bool {
+    fn has_cluster_format(&self) -> bool {
         self.0.format.is_settled.load(Ordering::Relaxed) || self.format() >= CLUSTER_FORMAT
+    }
+
+    /// Returns true while the switch keeps this node from being ready. Full disks do not count:
+    /// space may never come, and reads work.
+    #[must_use]
+    pub fn awaits_format(&self) -> bool {
+        !self.has_cluster_format() && *self.0.format.refusal.lock() != Some(ServiceError::DiskFull)
     }
 
     /// Refuses a write that comes too early. The caller repeats the write, as while there is no leader.
@@ -50,8 +56,16 @@ impl Node {
         if matches!(op, Op::RaiseFormat { .. }) || self.has_cluster_format() {
             return Ok(());
         }
+        Err(self.not_switched())
+    }
+
+    fn not_switched(&self) -> ServiceError {
         let refusal = self.0.format.refusal.lock().clone();
-        Err(self.no_leader(refusal.as_deref().unwrap_or(NOT_SWITCHED)))
+        match refusal {
+            Some(ServiceError::DiskFull) => ServiceError::DiskFull,
+            Some(held_back) => self.no_leader(&held_back.to_string()),
+            None => self.no_leader(NOT_SWITCHED),
+        }
     }
 
     /// Answers a follower's question for a format with a log index that includes the switch.
@@ -59,7 +73,7 @@ impl Node {
         let published = self.0.consensus.published();
         let (applied, index) = published.read(|view| (view.state.format(), view.applied_index));
         if applied < format.max(CLUSTER_FORMAT) {
-            return Err(self.no_leader(NOT_SWITCHED));
+            return Err(self.not_switched());
         }
         Ok(index)
     }
@@ -76,20 +90,25 @@ impl Node {
             };
             match attempt {
                 Ok(()) => break,
-                Err(refusal @ ServiceError::FormatHeldBack { .. }) => {
-                    self.note_refusal(refusal.to_string());
+                Err(refusal @ (ServiceError::FormatHeldBack { .. } | ServiceError::DiskFull)) => {
+                    self.note_refusal(refusal);
                     runtime::sleep(REFUSED_PAUSE).await;
                 }
-                Err(_no_leader) => runtime::sleep(LEADER_PAUSE).await,
+                Err(_no_leader) => {
+                    self.0.format.refusal.lock().take();
+                    runtime::sleep(LEADER_PAUSE).await;
+                }
             }
         }
         self.0.format.is_settled.store(true, Ordering::Relaxed);
     }
 
-    fn note_refusal(&self, refusal: String) {
+    fn note_refusal(&self, refusal: ServiceError) {
         let mut latest = self.0.format.refusal.lock();
         if latest.as_ref() != Some(&refusal) {
-            tracing::warn!("this node takes no writes yet: {refusal}");
+            tracing::warn!(
+                "this node takes no writes until the data format is switched: {refusal}"
+            );
             *latest = Some(refusal);
         }
     }

@@ -55,7 +55,6 @@ pub struct ImportedKey {
     pub key: Vec<u8>,
     pub value: Vec<u8>,
     pub content_type: Option<String>,
-    /// `u64::MAX` if the TTL is not a whole number. Only an import needs its value, and refuses that one.
     pub ttl_ms: Option<u64>,
     pub has_lease: bool,
     /// Each one continues the words "3 of the keys".
@@ -223,20 +222,16 @@ impl<'de> Visitor<'de> for ExportEntry {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
         let is_set = |json: Box<RawValue>| !matches!(json.get(), "0" | "\"0\"" | "null");
-        let mut key: Option<Box<RawValue>> = None;
         while let Some(name) = fields.next_key::<String>()? {
             let known = EXPORT_FIELDS.into_iter().find(|it| *it == name);
             match known {
                 Some(name) if self.has_any(&[name]) => return Err(A::Error::duplicate_field(name)),
-                Some("key") => key = fields.next_value()?,
+                Some("key") => self.key = fields.next_value()?,
                 Some("key_base64") => self.key_base64 = fields.next_value()?,
                 Some("value") => self.value = fields.next_value()?,
                 Some("value_base64") => self.value_base64 = fields.next_value()?,
                 Some("content_type") => self.content_type = fields.next_value()?,
-                Some("ttl_ms") => {
-                    let ttl: Option<Box<RawValue>> = fields.next_value()?;
-                    self.ttl_ms = ttl.map(|it| it.get().parse().unwrap_or(u64::MAX));
-                }
+                Some("ttl_ms") => self.ttl_ms = fields.next_value()?,
                 Some("lease") => self.has_lease = is_set(fields.next_value()?),
                 Some("flags") => {
                     self.warn_if(is_set(fields.next_value()?), "lose their Consul flags")
@@ -251,12 +246,8 @@ impl<'de> Visitor<'de> for ExportEntry {
             }
             self.fields.extend(known);
         }
-        match key.map(|it| serde_json::from_slice(it.get().as_bytes())) {
-            Some(Ok(text)) => self.key = text,
-            // Beside `key_base64`, the key is only for display.
-            _ if self.key_base64.is_some() => {}
-            Some(Err(error)) => return Err(A::Error::custom(without_position(&error))),
-            None => return Err(A::Error::missing_field("key")),
+        if !self.has_any(&["key"]) && self.key_base64.is_none() {
+            return Err(A::Error::missing_field("key"));
         }
         Ok(self)
     }

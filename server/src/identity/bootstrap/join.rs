@@ -277,7 +277,7 @@ async fn ask_until<'a, A: Future<Output = JoinAnswer>>(
     }
 }
 
-/// Sends `request` to one member. Replaces a silent member at another address only as its successor.
+/// Sends `request` to one member, unless it could evict a member that this node may not replace.
 async fn ask_as(
     successor: &Successor<'_>,
     config: &Config,
@@ -286,24 +286,28 @@ async fn ask_as(
     deadline: Instant,
 ) -> JoinAnswer {
     let security = config.security.as_ref();
-    let answer = ask_one(target, request, deadline, security).await;
 
-    // `replace` would also evict a running member, so only this refusal may lead to it.
-    let lacks_only_address = Some(Cause::NameAtOtherAddress);
-    if !matches!(&answer, JoinAnswer::No(_, reason) if reason.cause == lacks_only_address) {
-        return answer;
-    }
-    match Box::pin(successor.check(config, target)).await {
-        NameCheck::NoConflict => answer,
-        NameCheck::Unconfirmed(reason) => JoinAnswer::Later(reason),
-        NameCheck::Refused(reason) => JoinAnswer::No(Some(ErrorCode::NameInUse), reason.into()),
-        NameCheck::MayReplace => {
+    // The check comes first, so that `replace` follows the leader's verdict of silence at once.
+    let may_replace = match Box::pin(successor.check(config, target)).await {
+        NameCheck::Refused(reason) => {
+            return JoinAnswer::No(Some(ErrorCode::NameInUse), reason.into());
+        }
+        NameCheck::Unconfirmed(reason) => return JoinAnswer::Later(reason),
+        NameCheck::NoConflict => false,
+        NameCheck::MayReplace => true,
+    };
+    match ask_one(target, request, deadline, security).await {
+        // `replace` would also evict a running member, so only this refusal may lead to it.
+        JoinAnswer::No(Some(ErrorCode::NameInUse), reason)
+            if may_replace && reason.cause == Some(Cause::NameAtOtherAddress) =>
+        {
             let replacing = JoinRequest {
                 replace: true,
                 ..request.clone()
             };
             ask_one(target, &replacing, deadline, security).await
         }
+        answer => answer,
     }
 }
 

@@ -1,6 +1,6 @@
 //! What an operation can read, write and add, in any state and in any of its branches.
 //!
-//! Permissions, the memory limit, the protection of revocations and the switch to a new data format
+//! Permissions, the memory limit, the protection of revocations and the check of the data format
 //! decide by these effects, and never walk an [`Op`].
 //!
 //! A new operation does not compile until it names its effects here. A new effect does not compile
@@ -47,8 +47,7 @@ pub enum Effect<'a> {
     /// Sets or removes a quota.
     SetQuota,
     EraseHistory,
-    /// The operation must not be logged before the cluster has this data format. Only formats that
-    /// a running cluster may lack are named.
+    /// `apply` refuses the operation in an older data format. Only format 6 is named.
     NeedFormat(u8),
 }
 

@@ -2,9 +2,9 @@
 
 mod authors;
 mod counters;
+mod format5;
 mod lock_scripts;
 mod numbers;
-mod previous_release;
 mod properties;
 mod quotas;
 mod request_ids;

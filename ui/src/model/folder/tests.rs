@@ -79,15 +79,6 @@ fn an_export_keeps_bytes_types_and_subfolders() {
 }
 
 #[test]
-fn an_export_may_have_any_type_in_fields_whose_value_is_unused() {
-    let export = br#"{"key":null,"key_base64":"YQ==","value":"1","ttl_ms":"5"}
-        {"key":7,"key_base64":"Yg==","value":"2","ttl_ms":null,"lease":null}"#;
-    let keys = import(export, "").unwrap();
-    assert_eq!(lines(&keys), ["a=1 text/plain", "b=2 text/plain"]);
-    assert!(keys[b"a".as_slice()].is_temporary && !keys[b"b".as_slice()].is_temporary);
-}
-
-#[test]
 fn an_export_of_all_keys_is_imported_without_those_of_conclave() {
     let export = br#"{"key":"a","value":"1"} {"key":"conclave/b","value":"2"}"#;
     assert_eq!(lines(&import(export, "").unwrap()), ["a=1 text/plain"]);

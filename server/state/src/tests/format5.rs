@@ -1,4 +1,4 @@
-//! A state that never switches has the bytes, results and hashes of the previous release.
+//! A stored log of data format 5 replays with the bytes, results and hashes that it first had.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -107,7 +107,7 @@ impl FixedChoices {
 }
 
 #[test]
-fn a_state_that_never_switches_has_the_bytes_and_hashes_of_the_previous_release() {
+fn a_log_of_format_5_keeps_its_bytes_and_hashes() {
     let (mut state, mut requests) = (State::default(), Requests::default());
     state.restore_format(5, 0);
     let (mut random, mut digest) = (FixedChoices(1), 0);
