@@ -47,6 +47,7 @@ mod routes;
 mod secured;
 mod secured_backup;
 mod shape;
+mod sharing_routes;
 mod sources;
 mod turn;
 
@@ -97,11 +98,8 @@ async fn released_directories_and_backups_are_opened_whole() {
         opened.push((release, directories::facts(&folder, &[]).await));
     }
     recording::check_each("directories", &opened);
-}
 
-#[tokio::test]
-async fn a_cluster_that_was_kept_in_format_5_is_opened_whole() {
-    // Only this release has the flag.
+    // Only this release can keep a cluster in format 5.
     let mut folders = recording::folders("keep-format");
     folders.retain(|(release, _)| release == "5822dde3");
     for (release, folder) in folders {

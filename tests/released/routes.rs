@@ -5,6 +5,7 @@ use conclave_tests::{Cluster, Response, TestNode};
 use crate::answers::{Answers, RequestSpec};
 use crate::folder_routes::FOLDERS;
 use crate::recording::RecordedFacts;
+use crate::sharing_routes::SHARING;
 use crate::{conditions, metrics};
 
 const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
@@ -425,23 +426,6 @@ const LEASES: &[RequestSpec] = &[
     ("POST /api/leases/8/renew", "", ""),
     ("DELETE /api/leases/7", "", ""),
     ("DELETE /api/leases/8", "", ""),
-];
-
-/// Counters, semaphores, quotas and erasing.
-const SHARING: &[RequestSpec] = &[
-    ("POST /api/keys/visits?add=5", "", ""),
-    ("POST /api/keys/visits?add=-2", "", ""),
-    ("POST /api/keys/a?add=1", "", ""),
-    ("POST /api/locks/pool", "", r#"{"owner":"a","limit":2}"#),
-    ("POST /api/locks/pool", "", r#"{"owner":"b","limit":2}"#),
-    ("GET /api/locks?prefix=pool", "", ""),
-    ("PUT /api/quotas/jobs/", "", r#"{"limit_bytes":10}"#),
-    ("GET /api/quotas?prefix=jobs/", "", ""),
-    ("PUT /api/keys/jobs/1", "", "more than the quota"),
-    ("DELETE /api/quotas/jobs/", "", ""),
-    ("DELETE /api/quotas/absent/", "", ""),
-    ("GET /api/login", "", ""),
-    ("POST /api/history/erase", "", ""),
 ];
 
 /// Each response lists the supported methods in `Allow`.

@@ -137,7 +137,7 @@ mod tests {
     }
 
     /// The parts of a certificate that is its own issuer, and has no real key or signature.
-    struct Sample<'a> {
+    struct SampleCertificate<'a> {
         version: &'a [u8],
         serial: &'a [u8],
         validity: [&'a str; 2],
@@ -145,7 +145,7 @@ mod tests {
         extensions: Option<&'a [&'a [u8]]>,
     }
 
-    const PLAIN: Sample<'_> = Sample {
+    const PLAIN: SampleCertificate<'_> = SampleCertificate {
         version: VERSION_3,
         serial: &[1],
         validity: ["700101000000Z", "40960101000000Z"],
@@ -153,7 +153,7 @@ mod tests {
         extensions: None,
     };
 
-    impl Sample<'_> {
+    impl SampleCertificate<'_> {
         fn read(&self) -> Option<CertificateFields> {
             let (algorithm, bits) = (b"\x30\x05\x06\x03\x2b\x65\x70", b"\x03\x02\x00\x01");
             let [first, last] = self
@@ -169,19 +169,19 @@ mod tests {
     }
 
     fn name_of(name: &[&[u8]]) -> Option<String> {
-        Sample { name, ..PLAIN }.read()?.common_name
+        SampleCertificate { name, ..PLAIN }.read()?.common_name
     }
 
     #[test]
     fn unusual_serial_numbers_and_dates_are_read() {
         for serial in [&[0][..], &[0xff], &[0, 0, 1], &[0x7f; 40]] {
-            let fields = Sample { serial, ..PLAIN }.read().unwrap();
+            let fields = SampleCertificate { serial, ..PLAIN }.read().unwrap();
             assert_eq!(fields.validity, (0, 67_090_118_400));
         }
         // Go writes the year 1 for a date that was not set.
         for first in ["00010101000000Z", "500101000000Z"] {
             let validity = [first, "99991231235959Z"];
-            let fields = Sample { validity, ..PLAIN }.read().unwrap();
+            let fields = SampleCertificate { validity, ..PLAIN }.read().unwrap();
             assert_eq!(fields.validity, (0, 253_402_300_799));
         }
     }
@@ -220,7 +220,7 @@ mod tests {
             (&[&extension(19, b"\x30")], (false, true)),
         ] {
             let extensions = Some(all);
-            let fields = Sample {
+            let fields = SampleCertificate {
                 extensions,
                 ..PLAIN
             }
@@ -238,7 +238,7 @@ mod tests {
             (b"\xa0\x03\x02\x01\x00", None, false),
             (VERSION_3, None, false),
         ] {
-            let sample = Sample {
+            let sample = SampleCertificate {
                 version,
                 extensions,
                 ..PLAIN
