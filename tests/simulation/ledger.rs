@@ -50,11 +50,6 @@ impl Ledger {
         false
     }
 
-    pub(crate) fn last_index(&self) -> u64 {
-        let inner = self.0.lock();
-        inner.entries.keys().next_back().copied().unwrap_or(0)
-    }
-
     /// Replays the log on an empty state machine.
     pub(crate) async fn history(&self) -> CommitHistory {
         let mut history = {
