@@ -138,6 +138,7 @@ struct HistoryInner {
     path: Option<PathBuf>,
     limits: Limits,
     disk_limit: OnceLock<DiskLimit>,
+    space_for_writes: OnceLock<trim::SpaceForWrites>,
     /// `None` after the history is closed.
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
@@ -198,6 +199,7 @@ impl History {
             path,
             limits,
             disk_limit: OnceLock::new(),
+            space_for_writes: OnceLock::new(),
             oldest_wall_ms: AtomicU64::new(0),
             given_up: AtomicBool::new(store.is_none()),
             store: RwLock::new(store),

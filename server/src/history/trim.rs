@@ -36,7 +36,16 @@ pub(super) struct DiskLimit {
     room: Box<dyn Fn() -> DiskRoom + Send + Sync>,
 }
 
+/// Returns how many of these bytes the disk needs for writes. May block.
+pub(super) type SpaceForWrites = Box<dyn Fn(u64) -> u64 + Send + Sync>;
+
 impl History {
+    /// Lets even the newest revisions go, as far as `needed_of` asks for the history's bytes. Later
+    /// calls are ignored.
+    pub fn yield_to_writes(&self, needed_of: impl Fn(u64) -> u64 + Send + Sync + 'static) {
+        drop(self.0.space_for_writes.set(Box::new(needed_of)));
+    }
+
     /// Keeps more than the newest `revisions` only while the disk can spare the space. `room` may
     /// block. Later calls are ignored.
     pub fn limit_by_disk(
@@ -119,6 +128,9 @@ impl HistoryInner {
             }
             _ => 0,
         };
+        let needed_of = self.space_for_writes.get();
+        let needed = needed_of.map_or(0, |needed_of| needed_of(store.segments.size()));
+        let first_beside_writes = store.segments.first_after_freeing(needed);
 
         let mut dropped = 0;
         while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
@@ -126,7 +138,7 @@ impl HistoryInner {
             let newer_revisions = kept.revisions - u64::from(header.sets);
             let is_needless = header.last <= self.floor()
                 || newer_revisions >= self.limits.revisions
-                || front.position.segment < first_affordable
+                || front.position.segment < first_affordable.max(first_beside_writes)
                 || kept.bytes > self.limits.bytes
                 || header.wall_ms < too_old;
             if !is_needless {
@@ -138,6 +150,12 @@ impl HistoryInner {
         }
         let first_needed = writer.front.map_or(store.segments.end(), |it| it.position);
         store.segments.remove_before(first_needed.segment)?;
+
+        // One large revision can fill the disk with the segment that is being appended to.
+        if needed > 0 && first_beside_writes == u64::MAX && writer.front.is_none() {
+            store.segments.begin_next()?;
+            store.segments.remove_before(store.segments.end().segment)?;
+        }
         if dropped > 0 || self.oldest_wall_ms.load(Ordering::Relaxed) == 0 {
             self.note_oldest_time(store, writer)?;
         }

@@ -51,6 +51,8 @@ impl HistoryTask {
             let (disk, snapshots) = (disk.clone(), storage.snapshots.clone());
             history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
         }
+        let space = disk.clone();
+        history.yield_to_writes(move |spare| space.needed_of(spare));
         let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
         let syncing = history
             .clone()

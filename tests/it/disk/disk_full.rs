@@ -247,6 +247,38 @@ async fn a_single_node_with_a_full_disk_refuses_changes_and_recovers_by_itself()
 }
 
 #[tokio::test]
+async fn a_history_that_fills_the_disk_yields_to_writes() {
+    if let Some(what) = loop_disk::missing() {
+        return skipped(&format!("a full disk needs {what}"));
+    }
+    let mut cluster = Cluster::builder().nodes(1).disks(256).start().await;
+    let (node, value) = (&mut cluster[0], "x".repeat(1 << 20));
+    let rewrite = async |node: &TestNode| {
+        wait_for("a write", NOTICED_WITHIN, async || {
+            let answer = node.put("/api/keys/busy", &value).await;
+            (answer.status < 300).then_some(()).ok_or(answer.text())
+        })
+        .await;
+    };
+    // The history of these writes is larger than the disk.
+    for _ in 0..140 {
+        rewrite(node).await;
+    }
+    let (oldest, newest) = (
+        node.status_number("oldest_revision").await,
+        node.status_number("revision").await,
+    );
+    assert!((10..newest - 40).contains(&oldest), "{oldest} to {newest}");
+
+    // With this reserve, the node starts on a disk that its history has filled.
+    node.stop().await;
+    node.add_args(["-disk-reserve-bytes", "100MiB"]);
+    node.start().await;
+    rewrite(node).await;
+    assert!(node.status_number("oldest_revision").await < newest);
+}
+
+#[tokio::test]
 async fn below_its_reserve_a_node_takes_no_changes_and_says_so() {
     let reserve = u64::MAX.to_string();
     let mut cluster = Cluster::single().await;

@@ -41,7 +41,7 @@ fn assert_oldest_time(world: &HistoryModel, history: &History) {
 }
 
 #[test]
-fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_always_stay() {
+fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_stay() {
     let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
     let (history, disk) = filled(&dir, &mut world);
     assert_oldest_time(&world, &history);
@@ -67,6 +67,36 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_always_stay() {
     assert_eq!(history.floor(), oldest.unwrap().header.after);
     assert!(history.stats().unwrap().revisions >= REVISIONS);
     assert_answers(&world, &history, &mut Xorshift::new(1));
+}
+
+#[test]
+fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let (history, _disk) = filled(&dir, &mut world);
+    let (store, allowed) = (history.0.store().unwrap(), Arc::new(Mutex::new(7 << 20)));
+    let seen = allowed.clone();
+    history.yield_to_writes(move |spare: u64| spare.saturating_sub(*seen.lock()));
+    history.0.free_space();
+    assert!((4 << 20..=7 << 20).contains(&store.segments.size()));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
+
+    *allowed.lock() = 0;
+    history.0.free_space();
+    assert_eq!(
+        (store.segments.size(), history.floor()),
+        (0, world.revision)
+    );
+    let crashed = dir.crash();
+    assert_answers(&world, &crashed.open(LIMITS), &mut Xorshift::new(2));
+    assert_eq!(crashed.set_aside(), [""; 0]);
+
+    *allowed.lock() = u64::MAX;
+    let floor = world.revision;
+    world.puts("a", 2_000, 100);
+    history.0.take(floor, &world.entries(floor));
+    history.0.sync().unwrap();
+    assert_eq!(history.floor(), floor);
+    assert_answers(&world, &history, &mut Xorshift::new(3));
 }
 
 #[test]
