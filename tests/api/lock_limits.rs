@@ -61,6 +61,33 @@ async fn each_holder_guards_with_its_own_token_until_it_is_broken() {
 }
 
 #[tokio::test]
+async fn a_session_is_refused_another_limit_on_every_node() {
+    let cluster = Cluster::start().await;
+    let holder = claim(&cluster[0], "a", 2).await.expect_status(200).json();
+    token(&cluster[0], "b", 2).await;
+    let waiter = claim(&cluster[0], "c", 3).await.expect_status(423).json();
+    let sessions = [
+        (&holder["session"], 2, 200),
+        (&waiter["lock"]["session"], 3, 423),
+    ];
+    for node in cluster.nodes() {
+        for (session, own, status) in sessions {
+            let ask = async |limit: Option<u64>, owner: Option<&str>| {
+                let body = json!({"session": session, "limit": limit, "owner": owner, "ttl_ms": 60_000, "wait_ms": 1});
+                node.post("/api/locks/l", &body.to_string()).await
+            };
+            for other in [1, 1_000] {
+                assert_problem(&ask(Some(other), None).await, 400, "invalid_argument");
+            }
+            ask(Some(own), None).await.expect_status(status);
+            ask(None, None).await.expect_status(status);
+            assert_problem(&ask(Some(1), Some("other")).await, 409, "lock_lost");
+        }
+    }
+    assert_eq!(holders(&cluster[0], "limit").await, [2, 2]);
+}
+
+#[tokio::test]
 async fn a_reader_waits_behind_a_queued_writer() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];

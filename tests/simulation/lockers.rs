@@ -181,7 +181,7 @@ impl Locker {
                 ttl_ms,
                 session,
                 wait,
-                limit: lock_limit(limit),
+                limit: session.is_none().then(|| lock_limit(limit)),
                 names_owner,
             };
             let frame = framed(&id);

@@ -221,7 +221,7 @@ fn claim(
         lock,
         owner: checked_owner(owner)?,
         ttl_ms,
-        limit: checked_limit(input.limit)?,
+        limit: input.limit.and(Some(checked_limit(input.limit)?)),
         session: input.session.as_deref().map(session).transpose()?,
         names_owner: input.owner.is_some(),
         wait: Duration::from_millis(wait_ms),

@@ -11,6 +11,7 @@
 mod applied;
 mod hold;
 mod leader_reads;
+mod limit;
 mod owner;
 mod polling;
 mod queued_keys;
@@ -60,6 +61,8 @@ pub enum ClaimState {
 #[derive(Debug, Default)]
 pub(super) struct ClaimRenewer {
     claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
+    /// The limits of sessions that began here before this node had applied them.
+    limits: Mutex<BTreeMap<SessionId, LockLimit>>,
     numbers: AtomicU64,
     rescheduled: Notify,
     /// This node has applied a grant while its state was too old to report it.
@@ -138,8 +141,8 @@ pub struct ClaimRequest {
     pub lock: LockName,
     pub owner: Arc<str>,
     pub ttl_ms: u64,
-    /// The most holders that a new claim accepts. An existing claim keeps its limit.
-    pub limit: LockLimit,
+    /// The most holders that a new claim accepts; 1 if absent. An existing claim must have this limit.
+    pub limit: Option<LockLimit>,
     /// The session of an existing claim to resume, keeping its queue position or fencing token.
     pub session: Option<SessionId>,
     /// The client has named the owner, so `session` must be that owner's.
@@ -157,13 +160,15 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// As [`Self::write`].
+    /// As [`Self::write`]; `InvalidArgument` if the session has another limit.
     pub async fn acquire(
         &self,
         claim: ClaimRequest,
         frame: WriteRequest,
     ) -> Result<Answer<Outcome>, ServiceError> {
         let began = clock::now();
+        self.check_limit(&claim, frame.routing).await?;
+        let limit = claim.limit.unwrap_or_default();
         let (lock, ttl) = (claim.lock, Duration::from_millis(claim.ttl_ms));
         let (owner, queue) = (claim.owner, !claim.wait.is_zero());
         let mut op = Op::acquire(
@@ -172,12 +177,15 @@ impl Node {
             claim.ttl_ms,
             claim.session,
             queue,
-            claim.limit,
+            limit,
         );
         if claim.names_owner {
             op = op.naming_owner(owner);
         }
         let mut answer = self.write(WriteRequest { op, ..frame }).await?;
+        if claim.session.is_none() {
+            self.remember_limit(&answer.value, limit);
+        }
         let (mut confirmed, mut is_fresh) = (began, !answer.meta.replayed);
         loop {
             let left = claim.wait.saturating_sub(clock::since(began));
