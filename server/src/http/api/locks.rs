@@ -27,11 +27,13 @@ use crate::node::{Answer, WriteRequest};
 use crate::serving::Edge;
 use crate::serving::browser::origin::is_from_a_browser;
 use crate::state::{
-    Guard, Holder, Lock, LockLimit, LockName, Op, Outcome, Rejection, Release, SessionId, StateView,
+    self, Guard, Holder, Lock, LockLimit, LockName, Op, Outcome, Rejection, Release, SessionId,
 };
 
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
+/// A page ends with the lock that brings it to this many holders and waiters.
+const PAGE_CLAIMS: usize = 10_000;
 
 /// Returns the lock name from the path (with `/` escaped as `%2F`) or from `?name=`. Giving both is
 /// an error.
@@ -121,14 +123,13 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         .await?;
     // Each lock may have many waiters: keep rendering off the connection thread.
     let render = move || {
-        let list = page(&answer.value, &prefix, &start, limit);
+        let list = page(&answer.value.state, &prefix, &start, limit);
         render::json_with_meta(StatusCode::OK, &list, &answer.meta)
     };
     edge.budget().page_turn().await?.render(render).await
 }
 
-fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {
-    let state = &view.state;
+fn page(state: &state::State, prefix: &str, start: &str, limit: usize) -> LockList {
     let mut list = LockList {
         revision: state.revision(),
         locks: Vec::new(),
@@ -136,11 +137,13 @@ fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {
     };
     let from = start.max(prefix);
     let locks = state.locks().from(from);
+    let mut claims = 0;
     for (name, lock) in locks.take_while(|(name, _)| name.starts_with(prefix)) {
-        if list.locks.len() == limit {
+        if list.locks.len() == limit || claims >= PAGE_CLAIMS {
             list.next = Some(name.to_string());
             break;
         }
+        claims += lock.holders.len() + lock.waiters.len();
         list.locks.push(info(name, lock, state.log_time_ms()));
     }
     list
@@ -156,7 +159,7 @@ fn info(name: &LockName, lock: &Lock, now_ms: u64) -> LockInfo {
         limit: Some(claim.limit.get().into()),
         held_ms: Some(now_ms.saturating_sub(claim.since_ms)),
     };
-    let waiter = |(at, claim): (usize, &crate::state::Claim)| LockWaiter {
+    let waiter = |(at, claim): (usize, &state::Claim)| LockWaiter {
         owner: claim.owner.to_string(),
         session: claim.session.to_string(),
         node: claim.node.to_string(),
@@ -424,6 +427,30 @@ mod tests {
         ] {
             assert!(!claims(looking), "{looking:?}");
         }
+    }
+
+    #[test]
+    fn a_page_is_bounded_in_claims() {
+        let mut state = state::State::restore(0, 0, 0);
+        for number in 0..12 {
+            let claim = |index: u64| state::Claim {
+                session: SessionId(number * 1_000 + index),
+                owner: "owner".into(),
+                node: "node".into(),
+                ttl_ms: 1,
+                deadline_ms: 1,
+                since_ms: 0,
+                limit: LockLimit::ONE,
+            };
+            let mut lock = Lock::held(claim(1), number + 1);
+            lock.waiters.extend((2..=1_000).map(claim));
+            let name = LockName::try_from(format!("{number:02}").as_str()).unwrap();
+            state.restore_lock(&name, lock);
+        }
+        let first = page(&state, "", "", 1_000);
+        assert_eq!((first.locks.len(), first.next.as_deref()), (10, Some("10")));
+        let second = page(&state, "", "10", 1_000);
+        assert_eq!((second.locks.len(), second.next), (2, None));
     }
 
     #[test]
