@@ -73,7 +73,7 @@ async fn a_writer_waits_for_the_readers_and_no_reader_passes_it() {
     let client = Conclave::new(&cluster[0].http_address()).unwrap();
     let read = || client.lock("l").shared().wait(Duration::ZERO).acquire();
     let readers = [read().await.unwrap(), read().await.unwrap()];
-    let writer = tokio::spawn(client.lock("l").acquire());
+    let writer = tokio::spawn(client.lock("l").owner("writer").acquire());
     wait_for("a queued writer", SOON, async || {
         let lock = cluster[0].get("/api/locks/l?show=true").await.json();
         (lock["next"][0]["limit"] == 1)
@@ -82,6 +82,10 @@ async fn a_writer_waits_for_the_readers_and_no_reader_passes_it() {
     })
     .await;
     assert_eq!(read().await.unwrap_err().code(), Some("lock_held"));
+    for (flags, text) in [("--shared", "`writer` waits"), ("--limit 2", "2 holders")] {
+        let exit = command(&cluster, &format!("lock l {flags} --wait 0 -- true"), 75).await;
+        assert!(exit.stderr.contains(text), "{exit:?}");
+    }
     let newest = readers[1].token();
     for reader in readers {
         reader.put("a", "read").send().await.unwrap();
