@@ -1,9 +1,11 @@
 //! Acquires a lock: joins its queue, and keeps the queue position through any node.
 
 use std::fmt;
+use std::mem::take;
 use std::time::Duration;
 
-use conclave_shared::{AcquireLock, LockGrant, LockProblem, limits};
+use conclave_shared::{AcquireLock, LockGrant, LockInfo, LockProblem, limits};
+use http::StatusCode;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::Mutex;
@@ -11,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::cluster::LONGEST;
 use crate::held::{Held, Session};
+use crate::nested_locks::parse_guard;
 use crate::outage::OutageReports;
 use crate::renewals::{Renewal, Renewals, SessionOrigin, patience};
 use crate::{Availability, Conclave, Error, ErrorKind, Request, Response, Result, uptime};
@@ -53,6 +56,9 @@ struct QueuedBody {
 
 impl Conclave {
     /// Begins a request for the lock `name`.
+    ///
+    /// The request never queues behind a holder that [guards](Self::guarded) this handle, such as a
+    /// surrounding `conclave lock`. It tries once, and then fails with `lock_held`.
     pub fn lock(&self, name: &str) -> Acquire {
         Acquire {
             cluster: self.clone(),
@@ -185,10 +191,15 @@ impl Acquire {
         // The first request returns at once, because only its response has the session.
         let first = self.wait.min(Duration::from_millis(1));
         let (mut wait, mut poll, mut has_failed) = (first, POLLS.0, false);
-        let mut has_queued = false;
+        let (mut has_queued, mut outer) = (false, self.outer_tokens());
         loop {
             let has_waited = wait > first;
-            let mut request = self.request(session.id.as_ref(), wait);
+            let queue_time = if outer.is_empty() {
+                wait
+            } else {
+                Duration::ZERO
+            };
+            let mut request = self.request(session.id.as_ref(), queue_time);
             if has_failed {
                 request.timeout = request.timeout.min(left() + POLLS.0);
             }
@@ -211,6 +222,7 @@ impl Acquire {
                 Err(error) => error,
             };
             match queue_position(&error) {
+                Some(_) if !outer.is_empty() => self.refuse_nested(take(&mut outer)).await?,
                 Some(lock) => {
                     (self.waits_for_cluster, has_queued) = (true, true);
                     if has_waited && !left().is_zero() {
@@ -238,6 +250,34 @@ impl Acquire {
                 None => first,
             };
         }
+    }
+
+    /// Returns the fencing tokens of the handle's guards that have this lock's name.
+    fn outer_tokens(&self) -> Vec<u64> {
+        let guards = self.cluster.guards.iter().filter_map(|it| parse_guard(it));
+        let same = guards.filter(|(name, _)| *name == self.name);
+        same.map(|(_, token)| token).collect()
+    }
+
+    /// Fails if the lock is held under one of these tokens. A guard may also have ended, or be from
+    /// another cluster, and then the request can queue.
+    fn refuse_nested(&self, outer: Vec<u64>) -> impl Future<Output = Result<()>> + use<> {
+        let request = self
+            .cluster
+            .request("GET", "/api/locks?show=true&level=consistent");
+        let request = request.query("name", &self.name);
+        Box::pin(async move {
+            let lock: LockInfo = request.send().await?.json()?;
+            if !lock.holders.iter().any(|it| outer.contains(&it.token)) {
+                return Ok(());
+            }
+            let text = format!(
+                "the surrounding command or guard holds the lock `{}`, so a wait might never end; \
+                 take the lock only once, or use another name",
+                lock.name
+            );
+            Err(Error::refused(StatusCode::LOCKED, "lock_held", &text))
+        })
     }
 
     /// Sends a request for the lock, and keeps the session that the response names.

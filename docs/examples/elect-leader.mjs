@@ -1,6 +1,7 @@
 // @ts-check
 // Elects a leader that writes with its fencing token: node elect-leader.mjs LOCK KEY [LIMIT]
 // Or: import { lead } from './elect-leader.mjs';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
@@ -26,6 +27,8 @@ const HEAD_START_MS = 150;
 const MARGIN_MS = 4000; // Leading stops this long before the TTL ends. One step of work must take less.
 
 const ownersInUse = new Set();
+/** @type {AsyncLocalStorage<{lock: string, validToken: () => number}[]>} The `lead` calls whose `work` has led here. */
+const surrounding = new AsyncLocalStorage();
 let untried = NODES; // A node that has failed would win against a more distant one that works.
 /** @type {Promise<string> | undefined} The node in use. */
 let choice;
@@ -157,10 +160,15 @@ async function campaign(lock, limit, grant, note, signal) {
   let requestId = randomUUID();
   while (!signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
-    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session, limit };
+    const isNested = surrounding.getStore()?.some((it) => it.lock === lock && it.validToken());
+    const claim = { owner, ttl_ms: TTL_MS, wait_ms: isNested ? 0 : 1000, session, limit };
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
     const { status, answer, failure, code } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     note('claim', failure);
+    if (isNested && status === 423) {
+      ownersInUse.delete(`${lock} ${owner}`);
+      throw new Error(`a surrounding lead holds the lock ${lock}, so a wait might never end; take the lock only once, or use another name`);
+    }
     // The refusal of a full queue is stored under the request id, and would be repeated for ever.
     if (status || code === 'overloaded') requestId = randomUUID();
     if (status) {
@@ -225,7 +233,8 @@ export async function lead(name, work, { signal, onChange, limit = 1 } = {}) {
 
   /** Calls `work` once. A slow call does not delay `onChange(0)`. @param {number} token */
   const step = async (token) => {
-    const done = Promise.resolve(work(token, fencedPut(token))).then(() => true);
+    const locks = [...(surrounding.getStore() ?? []), { lock, validToken }];
+    const done = Promise.resolve(surrounding.run(locks, () => work(token, fencedPut(token)))).then(() => true);
     try {
       while (!(await Promise.race([done, sleep(100)]))) if (validToken() !== token) announce(0);
     } finally {

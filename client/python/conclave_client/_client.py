@@ -7,7 +7,7 @@ from pathlib import Path
 
 from ._checks import ServiceCheck
 from ._credentials import Login, Trust
-from ._election import Candidate, Leader, default_owner
+from ._election import Candidate, Leader, default_owner, enter_block, open_blocks
 from ._errors import Json
 from ._follow import Feed, Follower
 from ._jobs import Job, checked_wait, holding
@@ -146,18 +146,21 @@ class Conclave:
         """Waits for a lock, also through outages. Renews it during the block, and releases it afterwards.
 
         Nothing interrupts the block: check `is_leading()` before each step of work. After `wait`,
-        the call raises LockHeld, or the error of an outage. `wait=0` tries once.
+        the call raises LockHeld, or the error of an outage. `wait=0` tries once, and so does a call
+        inside a block or a `conclave lock` that holds the same lock.
 
         `limit` is the most holders that this call accepts, itself included: 1 to 1,000. Readers pass
         1,000, and writers the default. Each holder has its own fencing token.
         """
         leader, process = Leader(lock), os.getpid()
         job = Job(f"ask for the lock {lock}", self._troubled_locks)
+        surrounding = [*self._locks, *open_blocks()]
         with (
             nullcontext(owner) if owner else default_owner(lock) as name,
-            holding(Candidate(self._transport, job, leader, name, ttl, checked_wait(wait), limit)),
+            holding(Candidate(self._transport, job, leader, name, ttl, checked_wait(wait), limit, surrounding)),
         ):
             try:
+                enter_block(leader)
                 yield leader
             finally:
                 if os.getpid() == process:

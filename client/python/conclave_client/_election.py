@@ -6,8 +6,9 @@ import os
 import socket
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from itertools import count
 from threading import Event
@@ -49,6 +50,9 @@ class _Grant:
     def is_valid(self) -> bool:
         return not self._fields[self._IS_ENDED] and not self.is_lost() and _now() < self._fields[self._UNTIL]
 
+    def is_ended(self) -> bool:
+        return bool(self._fields[self._IS_ENDED])
+
     def is_lost(self) -> bool:
         return bool(self._fields[self._IS_LOST])
 
@@ -78,17 +82,39 @@ class Leader:
         return self._grant.is_valid()
 
 
+# Never reset, because a framework may leave a block in another context than the one that entered it.
+_blocks: ContextVar[tuple[Leader, ...]] = ContextVar("conclave_blocks", default=())
+
+
+def open_blocks() -> tuple[Leader, ...]:
+    """Returns the grants of the `lead` blocks around this thread or task."""
+    return tuple(it for it in _blocks.get() if not it._grant.is_ended())
+
+
+def enter_block(leader: Leader) -> None:
+    _blocks.set((*open_blocks(), leader))
+
+
 class Candidate:
     """Holds the lock of `leader` during a block. `wait` limits the time until the grant."""
 
     def __init__(
-        self, transport: Transport, job: Job, leader: Leader, owner: str, ttl: float, wait: float, limit: int
+        self,
+        transport: Transport,
+        job: Job,
+        leader: Leader,
+        owner: str,
+        ttl: float,
+        wait: float,
+        limit: int,
+        surrounding: Sequence[Leader],
     ) -> None:
         if not isinstance(limit, int) or not 1 <= limit <= _MAX_HOLDERS:
             raise ValueError(f"`limit` is {limit!r}; it must be an int from 1 to {_MAX_HOLDERS}")
         self.job, self._limit = job, limit
         self._transport, self._leader, self._owner, self._ttl = transport, leader, owner, ttl
         self._only_tries = wait == 0
+        self._outer_tokens = {it.token for it in surrounding if it.lock == leader.lock}
         self._give_up_at = _now() + wait
         self._timeout = max((1 - _LEADING_PART) * ttl, _MIN_REQUEST_TIMEOUT)
         self._session: str | None = None
@@ -125,6 +151,8 @@ class Candidate:
             left = max(self._give_up_at - sent, 0)
             # Only the first response names the session, so the first request hardly waits.
             poll_time = min(self._ttl / 10, _MAX_POLL_TIME, left) if is_queued else 0.001
+            if self._outer_tokens:
+                poll_time = 0
             timeout = min(self._timeout, left + _MIN_REQUEST_TIMEOUT)
             try:
                 grant = self._claim(0, self._transport.timeout) if self._only_tries else self._claim(poll_time, timeout)
@@ -149,6 +177,8 @@ class Candidate:
         """Handles a claim that was not granted. Raises the error that ends the wait."""
         is_over = _now() >= self._give_up_at
         if isinstance(error, LockHeld):
+            if self._outer_tokens:
+                self._refuse_nested(error)
             if session := error.problem.get("lock", {}).get("session"):
                 self._session = session
             else:
@@ -168,6 +198,19 @@ class Candidate:
             raise Unavailable(f"the lock {self._leader.lock} was not granted in time: {error}")
         if is_over:
             raise error
+
+    def _refuse_nested(self, refusal: LockHeld) -> None:
+        """Raises if a surrounding grant holds the lock. It may also have ended, or be from another cluster."""
+        name = self._leader.lock
+        request = Request("GET", target("locks", name=name, show="true", level="consistent"))
+        holders = self._transport.send(request, self._transport.timeout, self.job)["holders"]
+        if any(it["token"] in self._outer_tokens for it in holders):
+            raise LockHeld(
+                f"a surrounding block or command holds the lock {name}, so a wait might never end;"
+                " take the lock only once, or use another name",
+                refusal.problem,
+            )
+        self._outer_tokens.clear()
 
     def _renew(self, renewed: float) -> None:
         """Renews the lock until it is lost."""

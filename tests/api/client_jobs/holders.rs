@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_client::{Conclave, Held};
+use conclave_tests::api::locks::waiting;
 use conclave_tests::{Cluster, wait_for};
 use tokio::time::timeout;
 
@@ -128,4 +129,36 @@ async fn both_of_two_nested_grants_of_one_lock_fence_a_write() {
     let refusal = inner.put("a", "2").send().await.unwrap_err();
     assert!(refusal.to_string().contains("outer lock"), "{refusal}");
     command(&cluster, &line, 1).await;
+}
+
+#[tokio::test]
+async fn a_lock_inside_itself_is_tried_once_and_never_queues() {
+    let cluster = Cluster::single().await;
+    let client = Conclave::new(&cluster[0].http_address()).unwrap();
+    let outer = hold(&client, "outer", 1_000).await;
+    let inside = async |flags: &str, status| {
+        let line = format!("lock l --guard {} {flags} -- true", outer.guard());
+        let exit = command(&cluster, &line, status).await;
+        assert_eq!(
+            exit.stderr.contains("surrounding"),
+            status == 75,
+            "{exit:?}"
+        );
+    };
+    inside("--shared", 0).await;
+    inside("--limit 1", 75).await;
+    inside("--wait 1h", 75).await;
+    let nested = timeout(SOON, outer.fenced().lock("l").acquire()).await;
+    assert_eq!(nested.unwrap().unwrap_err().code(), Some("lock_held"));
+
+    // The same name under another token, as after a loss or in another cluster, is no reason to give up.
+    let writer = tokio::spawn(client.guarded("l;token=1").lock("l").acquire());
+    wait_for("one queued writer", SOON, async || {
+        let queue = waiting(&cluster[0], "l").await;
+        (queue.len() == 1).then_some(()).ok_or(format!("{queue:?}"))
+    })
+    .await;
+    inside("--shared", 75).await;
+    outer.release().await.unwrap();
+    timeout(SOON, writer).await.unwrap().unwrap().unwrap();
 }

@@ -32,15 +32,32 @@ NEVER = [{"key": "checks/absent", "exists": True}]
 
 
 def check_a_wait_ends_and_leaves_the_queue() -> None:
-    with cluster.lead("checks/a", wait=0) as leader:
+    with cluster.lead("checks/a", wait=0) as leader, ThreadPoolExecutor() as pool:
         assert leader.is_leading()
         for wait in 0, 0.0001, 1.5:
             began = time.monotonic()
-            refusal = raised(LockHeld, cluster.lead("checks/a", wait=wait).__enter__)
+            refusal = pool.submit(raised, LockHeld, cluster.lead("checks/a", wait=wait).__enter__).result()
             assert refusal.code == "lock_held" and wait <= time.monotonic() - began < wait + 3
         wait_until(lambda: json.loads(command("locks", "checks/a", "--json"))["next"] == [], 5)
     with cluster.lead("checks/a", wait=0) as successor:
         assert successor.token > leader.token
+
+
+def check_a_lock_inside_itself_never_queues() -> None:
+    def refusal(client: Conclave, wait: float) -> str:
+        return str(raised(LockHeld, client.lead("checks/nested", wait=wait).__enter__))
+
+    def refusal_under(token: int, wait: float) -> str:
+        with patch.dict(os.environ, CONCLAVE_LOCK_GUARD=f"checks/nested;token={token}"):
+            return refusal(Conclave(), wait)
+
+    with cluster.lead("checks/nested", limit=2) as leader, ThreadPoolExecutor() as pool:
+        with cluster.lead("checks/nested", limit=2) as inner:
+            assert inner.is_leading()
+        assert "surrounding" in refusal(cluster, SOON)
+        assert "surrounding" in pool.submit(refusal_under, leader.token, SOON).result()
+        # This guard has ended, or is from another cluster.
+        assert "surrounding" not in pool.submit(refusal_under, 1, 0.5).result()
 
 
 def check_a_wait_ends_in_an_outage() -> None:

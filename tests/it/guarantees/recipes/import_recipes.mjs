@@ -8,6 +8,8 @@ const done = new AbortController();
 await lead(
   'checks/imported',
   async (_, put) => {
+    const nested = lead('checks/imported', () => assert.fail('two holders'));
+    await assert.rejects(nested, /surrounding lead/);
     if ((await put('checks/imported/key', 7)) === 'applied') done.abort();
   },
   { signal: done.signal },
