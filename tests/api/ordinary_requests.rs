@@ -247,7 +247,15 @@ async fn browsers_write_through_proxies_and_not_under_foreign_names() {
         )
         .await
     };
-    for host in ["evil.example:#", "localhost.evil.example.:#", "a.latest:#"] {
+    for host in [
+        "evil.example:#",
+        "localhost.evil.example.:#",
+        "a.latest:#",
+        "proxy.example",
+        "proxy.example:8080",
+        "a.local.example:#",
+        "a.nothome.arpa:#",
+    ] {
         assert_refused(&get(host, "Mozilla/5.0").await, 421, "-hosts");
         get(host, "curl/8").await.expect_status(200);
     }
@@ -258,7 +266,11 @@ async fn browsers_write_through_proxies_and_not_under_foreign_names() {
         "[::1]:#",
         "127.0.0.1:#",
         "node0:#",
-        "proxy.example",
+        "kv.example",
+        "localhost:8080",
+        "Box.local.:#",
+        "host.docker.internal:8080",
+        "nas.home.arpa",
     ] {
         get(host, "Mozilla/5.0").await.expect_status(200);
     }

@@ -20,4 +20,5 @@ for port in 11000 11001; do
 done
 answers 200 '' "${browser[@]}" -H 'Host: kv.example:11000' "$IP:11000/api/status"
 answers 403 '-hosts other.example' "${browser[@]}" -H 'Host: other.example:13000' "$IP:13000/v3/kv/range" -d '{}'
+answers 403 '-hosts other.example' "${browser[@]}" -H 'Host: other.example:23790' "$IP:13000/v3/kv/range" -d '{}'
 answers 200 '' "${browser[@]}" -H 'Host: other.example:13000' "$IP:13000/health"

@@ -13,12 +13,12 @@ use super::origin::{self, Authority};
 use crate::gateway::Gateway;
 use crate::serving::RequestRefusal;
 
+/// No public site can own a name with one of these endings.
+const LOCAL_SUFFIXES: [&str; 4] = [".localhost", ".local", ".internal", ".home.arpa"];
+
 /// The names under which browsers may reach an open node, besides those of the members.
 #[derive(Debug, Clone)]
 pub struct HostCheck {
-    /// The client ports, as bound and as advertised. A `Host` with another port has come through a
-    /// proxy, and is not checked.
-    pub ports: Vec<u16>,
     /// Entries of `-hosts`, and the hosts of this node's addresses.
     pub names: Vec<String>,
 }
@@ -33,12 +33,10 @@ impl HostCheck {
         if !origin::is_from_a_browser(headers) || only_resembles_a_browser(headers) {
             return Ok(());
         }
-        let Some(Authority { host, port }) = Authority::of(origin::host(headers), "80") else {
+        // The port does not matter: a site can also aim at a proxy, a tunnel or a mapped port.
+        let Some(Authority { host, .. }) = Authority::of(origin::host(headers), "80") else {
             return Ok(());
         };
-        if !port.parse().is_ok_and(|port| self.ports.contains(&port)) {
-            return Ok(());
-        }
         let name = normalized(host);
         if self.allows(&name) || names_a_member(gateway, &name) {
             return Ok(());
@@ -55,7 +53,7 @@ impl HostCheck {
             None => name == normalized(entry),
         };
         !name.contains('.')
-            || name.ends_with(".localhost")
+            || LOCAL_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
             || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || self.names.iter().any(matches)
     }
