@@ -4,7 +4,7 @@ use std::fs;
 
 use conclave_tests::api::backups::{number, wait_saved};
 use conclave_tests::tools::{run, text};
-use conclave_tests::{Cluster, TestNode};
+use conclave_tests::{Cluster, Request, TestNode};
 use tempfile::TempDir;
 
 const KEY: &str = "/api/keys/password";
@@ -32,19 +32,21 @@ async fn assert_needs_secret(node: &TestNode) {
     line.push(text(&node.data_dir()));
     let line = Vec::from_iter(line.iter().map(String::as_str));
     let refused = run(&node.working_dir(), &line, 78).await;
-    refused.assert_refused(&["secured", "-secret FILE", "-insecure"]);
+    refused.assert_refused(&["secured", "-secret FILE", "-secure=false"]);
 }
 
-/// Checks that a command makes a directory which starts with `-insecure`, and never open without it.
+/// Checks that a command makes a directory which starts with `-secure=false`, and never open without it.
 async fn assert_stays_closed(command: [&str; 3]) -> Cluster {
     let mut copy = Cluster::builder().nodes(1).prepare().await;
     let node = &mut copy[0];
     let start = create(node, command).await;
     assert!(start.contains(" -secret FILE "), "{command:?}: {start}");
     assert_needs_secret(node).await;
-    node.add_args(["-insecure"]);
+    node.add_args(["-secure=false"]);
     node.start().await;
     assert_eq!(node.get(KEY).await.text(), VALUE, "{command:?}");
+    let public = Request::get(KEY).header("X-Forwarded-For", "203.0.113.7");
+    node.send(&public).await.expect_status(403);
     node.kill();
     assert_needs_secret(node).await;
     copy
@@ -86,6 +88,11 @@ async fn a_restored_node_starts_with_any_secret_and_then_keeps_it() {
     let mut staging = Cluster::builder().nodes(1).secured().prepare().await;
     let node = &mut staging[0];
     create(node, ["restore", "--in", &saved]).await;
+    // `conclave config` writes this default, so it asks for no open copy.
+    fs::write(node.working_dir().join("node.toml"), "secure = false\n").unwrap();
+    let from_file = ["-c", "node.toml", &text(&node.data_dir())];
+    let refused = run(&node.working_dir(), &from_file, 78).await;
+    refused.assert_refused(&["-secure=false"]);
     node.start().await;
     assert_eq!(node.status().await["security"], "secured");
     assert_eq!(node.get(KEY).await.text(), VALUE);

@@ -20,7 +20,7 @@ async fn a_secured_clusters_backup_restores_whole_and_starts_open_only_on_reques
 
     let directory = text(&node.data_dir());
     let refused = run(&node.working_dir(), &["-id", "node0", &directory], 78).await;
-    refused.assert_refused(&["-secret", "-insecure"]);
+    refused.assert_refused(&["-secret", "-secure=false"]);
     node.add_args(["-insecure"]);
     node.start().await;
     directories::assert_opened_format(node).await;

@@ -86,7 +86,7 @@ pub(super) enum SecretState {
     /// The cluster is not known to have had one.
     Unknown,
     Stored,
-    /// The cluster was secured, so the node refuses to start without a secret or `-insecure`.
+    /// The cluster was secured, so the node refuses to start without a secret or `-secure=false`.
     Awaited,
 }
 
@@ -99,7 +99,7 @@ pub(super) fn how_to_start(member: &Member, out: &Path, secret: SecretState) -> 
          machines that are down";
     const REJOIN: &str = "if this replaces the old cluster, reset each of its other members";
     const AWAITED: &str = "\n  the cluster was secured, so the node starts only with -secret FILE, or \
-         with -insecure for an open copy";
+         with -secure=false for an open copy";
     let Member { name, http, raft } = member;
     let (own_secret, reason, joining_secret) = match secret {
         SecretState::Unknown => ("", "", ""),

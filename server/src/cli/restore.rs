@@ -28,7 +28,7 @@ use crate::storage::{FullState, StateSummary};
 /// old cluster, first stop and disable its services, also on machines that are down. Then run
 /// conclave reset on each old member before it joins. A reset keeps the folder `multi`; add
 /// --without-multi if old multi-master changes would undo the restore. A backup has no secret, so
-/// the node of a secured cluster starts only with -secret, or with -insecure.
+/// the node of a secured cluster starts only with -secret, or with -secure=false.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",

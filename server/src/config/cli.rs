@@ -75,7 +75,8 @@ pub(crate) struct Flags {
     etcd_listen: Option<String>,
 
     /// Require TLS and the cluster's secret from nodes, and a token from clients. The first node of
-    /// a new cluster creates the secret: the file `secret` in its data directory.
+    /// a new cluster creates the secret: the file `secret` in its data directory. -secure=false starts
+    /// the container image or a restored copy open, for private addresses.
     #[arg(long, env = "CONCLAVE_SECURE", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
@@ -364,6 +365,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         secure: flags.secure,
         securing: flags.securing,
         insecure: flags.insecure,
+        allows_open_copy: flags.insecure,
         secret_file: flags.secret,
         security: None,
         join,

@@ -24,13 +24,13 @@ pub enum SecretPlan {
 pub enum SecretError {
     #[error(
         "this data comes from a secured cluster, and the node has no secret. Start with -secret FILE, \
-         or with -insecure for an open copy."
+         or with -secure=false for an open copy."
     )]
     Restored,
     #[error(
         "-secure needs a secret, and this node has none. Copy the file secret from a member's data directory, or \
          make one with conclave secret create FILE. Then start every node with -secret FILE.{}",
-        if is_in_image() { " The image is secured by default; -insecure starts an open node." } else { "" }
+        if is_in_image() { " The image is secured by default; -secure=false starts an open node." } else { "" }
     )]
     Missing,
     /// `-insecure` or `-securing`, which both admit callers without credentials, does not fit this node.
@@ -120,7 +120,7 @@ impl Config {
         let directory = self.data_dir.as_deref();
         let awaits_secret = directory.is_some_and(secured_mark::awaits_secret);
         if awaits_secret && self.secret_file.is_none() {
-            let open = self.insecure.then_some(SecretPlan::Open);
+            let open = self.allows_open_copy.then_some(SecretPlan::Open);
             return open.ok_or(SecretError::Restored);
         }
         let found = Secret::find(self.secret_file.as_deref(), directory, warnings)

@@ -107,6 +107,8 @@ pub struct Config {
     pub securing: bool,
     /// `-insecure`: the node must not start with a secret.
     pub insecure: bool,
+    /// `-insecure`, or an explicit `-secure=false`: a secured cluster's data may start without a secret.
+    pub allows_open_copy: bool,
     pub secret_file: Option<PathBuf>,
     /// `-tls-cert` and `-tls-key`.
     pub tls_files: Option<(PathBuf, PathBuf)>,

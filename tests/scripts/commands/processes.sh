@@ -4,12 +4,13 @@
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
 mkdir tmp
-TMPDIR=$PWD/tmp conclave demo --etcd >demo.log & demo=$!
+TMPDIR=$PWD/tmp conclave demo --etcd -insecure -hosts tunnel.example >demo.log & demo=$!
 logs demo 'node2 is the leader'
 grep -q http://localhost:11000/ui/ demo.log
 eval "$(grep -m 1 'kill -9' demo.log)"
 logs demo 'node2 has stopped'
 prints hello conclave get greeting
+answers 200 hello -A Mozilla/5.0 -H 'Host: tunnel.example' -H 'X-Forwarded-For: 203.0.113.7' 'localhost:11000/api/keys/greeting?level=stale'
 eval "$(grep -m 1 'kill -USR1' demo.log)"
 conclave ready -a :11002 --wait 30s
 logs demo 'etcdctl --endpoints localhost:2379,localhost:2380,localhost:2381 '

@@ -18,7 +18,7 @@ from hosts import PATH, Host, hosts_file, start_bridge
 from pages import REPOSITORY, shell, wait_for
 
 IMAGE = dict(re.findall(r"(CONCLAVE_\w+)=(\S+)", (REPOSITORY / "packaging/Containerfile").read_text()))
-DISCOVER = "-insecure -discover mdns"
+DISCOVER = "-secure=false -discover mdns"
 
 
 class Machine(Host):
@@ -183,7 +183,7 @@ def ports() -> None:
     """Only in the image, the etcd port and the demo can be reached from outside."""
     machine = Machine(1)
     for address, in_image, is_open in (":2379", "true", True), ("localhost:2379", "true", False), (":2379", "", False):
-        machine.launch(f"-insecure -inmem -etcd-addr {address}", CONCLAVE_IN_IMAGE=in_image, PORT="80")
+        machine.launch(f"-secure=false -inmem -etcd-addr {address}", CONCLAVE_IN_IMAGE=in_image, PORT="80")
         machine.wait_for_log("etcd's API is at")
         assert bool(machine.ask("/version", port=2379)) == is_open, (address, in_image)
         assert ("-hlisten [::]:80" in machine.log.read_text()) == bool(in_image)
@@ -192,6 +192,8 @@ def ports() -> None:
         machine.launch("demo", CONCLAVE_IN_IMAGE=in_image)
         machine.wait_for_log("is the leader")
         assert bool(machine.status()) == bool(in_image)
+        public = "curl -s --noproxy '*' -H 'X-Forwarded-For: 203.0.113.7' localhost:11000/api/status"
+        assert "is a public address" in machine.inside(public)
         assert ("kill -9" in machine.log.read_text()) != bool(in_image)
         machine.stop()
 

@@ -250,7 +250,7 @@ fn resolve_layers(
         let text = "the data directory is given twice: as DATA_DIR and with -data-dir";
         return Err(EarlyExit::Wrong(ConfigError::Usage(text.to_owned())));
     }
-    resolve(flags, compat_env).map_err(|error| {
+    let mut config = resolve(flags, compat_env).map_err(|error| {
         // If the value came from a file, point to its line.
         let source = error.flag().map(|flag| layers.source(flag));
         EarlyExit::Wrong(match source {
@@ -264,7 +264,12 @@ fn resolve_layers(
             }
             _ => error,
         })
-    })
+    })?;
+    // A file does not count, because `conclave config` writes the default `secure = false` into it.
+    let source = layers.source("-secure");
+    let is_explicit = matches!(source, Source::Flag(_) | Source::Environment(_));
+    config.allows_open_copy |= is_explicit && !config.secure;
+    Ok(config)
 }
 
 /// Parses the arguments of the subcommand `command`.

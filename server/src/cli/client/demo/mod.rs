@@ -36,11 +36,17 @@ Keys in this terminal:
   Enter  start stopped nodes again";
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Clone, Args)]
 pub(in crate::cli) struct DemoFlags {
     /// Also serve etcd's API, on the ports 2379 to 2381 if they are free.
     #[arg(long)]
     etcd: bool,
+    /// Also admit clients with public addresses, as behind a tunnel or a port forwarder.
+    #[arg(long)]
+    insecure: bool,
+    /// Additional host names under which browsers reach the nodes, such as that of a tunnel.
+    #[arg(long, value_name = "NAME,…")]
+    hosts: Vec<String>,
 }
 
 pub(super) async fn run(flags: DemoFlags) -> CommandResult {
@@ -63,6 +69,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         join: (n != FOUNDER).then_some(first + FOUNDER),
         folder: folder.path().join(format!("node{n}")),
         has_keyboard,
+        flags: flags.clone(),
         process: None,
     });
     let relay = PeerRelay::start(&nodes).map_err(ToolError::system)?;

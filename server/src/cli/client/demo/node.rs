@@ -9,7 +9,7 @@ use std::time::Duration;
 use conclave_client::Conclave;
 use conclave_shared::NodeStatus;
 
-use super::CHECK_INTERVAL;
+use super::{CHECK_INTERVAL, DemoFlags};
 use crate::cli::client::child::{self, IsolatedProcess};
 use crate::cli::tool::{Status, ToolError};
 use crate::config::demo::IN_DEMO;
@@ -33,6 +33,7 @@ pub(super) struct DemoNode {
     pub(super) folder: PathBuf,
     /// The demo's terminal takes keys, so the dashboard may suggest one.
     pub(super) has_keyboard: bool,
+    pub(super) flags: DemoFlags,
     pub(super) process: Option<IsolatedProcess>,
 }
 
@@ -60,8 +61,11 @@ impl DemoNode {
                 .iter()
                 .flat_map(|port| ["-join".to_owned(), format!(":{port}")]),
         );
+        command.args(self.flags.insecure.then_some("-insecure"));
+        command.args(self.flags.hosts.iter().flat_map(|it| ["-hosts", it]));
+        // The node does not inherit the image's `CONCLAVE_SECURE`.
         if is_in_image() {
-            command.args(["-insecure", "-hlisten", &format!("[::]:{}", self.port)]);
+            command.args(["-hlisten", &format!("[::]:{}", self.port)]);
         }
         if let Some(port) = self.etcd_port {
             command.args(["-etcd-addr", &format!("localhost:{port}")]);
