@@ -1,10 +1,13 @@
-//! Prepares a node's secret and certificate before any port is bound.
+//! Prepares a node's secret and certificate before any port is bound, and checks that a node
+//! without a secret can have clients.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 
-use crate::config::{Config, SecretPlan};
+use super::listen::Listeners;
+use crate::config::{Config, SecretError, SecretPlan};
 use crate::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
 
 /// Loads or creates the secret and the certificate. Returns `None` for a node without a secret.
@@ -64,4 +67,33 @@ pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Ar
         );
     }
     Ok(Some(Arc::new(security)))
+}
+
+/// Refuses a new open node that listens only on public addresses.
+pub(super) fn check_listeners(
+    config: &Config,
+    listeners: &Listeners,
+    is_new: bool,
+) -> anyhow::Result<()> {
+    let mut bound = Vec::new();
+    for listener in listeners.http.iter().chain(&listeners.etcd) {
+        bound.push(listener.local_addr()?);
+    }
+    for listener in &listeners.raft {
+        // Loopback is the default of `-raddr`, and so no sign of a private network.
+        bound.extend(Some(listener.local_addr()?).filter(|it| !it.ip().is_loopback()));
+    }
+    let admits = |ip: IpAddr| ip.is_unspecified() || config.open_to().admits(ip);
+    if config.security.is_some() || bound.iter().any(|it| admits(it.ip())) {
+        return Ok(());
+    }
+    let Some(refusal) = bound.first().copied().map(SecretError::OnlyPublic) else {
+        return Ok(());
+    };
+    // A node that has run before may have private clients. With `-inmem`, every start looks new.
+    if is_new && config.data_dir.is_some() {
+        return Err(refusal.into());
+    }
+    tracing::warn!("{refusal}");
+    Ok(())
 }

@@ -3,11 +3,13 @@
 //! The decision depends only on the flags and the data directory. If replies from the network
 //! counted, an attacker could turn off a node's security.
 
+use std::net::SocketAddr;
+
 use conclave_shared::api::access::SecurityMode;
 
 use super::image::is_in_image;
 use super::{Config, FormationMode};
-use crate::security::{OpenTo, SECRET_FILE, Secret, SecretFileError, was_secured};
+use crate::security::{OpenTo, SECRET_FILE, Secret, SecretFileError, public_refusal, was_secured};
 use crate::storage::secured_mark;
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
@@ -33,6 +35,14 @@ pub enum SecretError {
         if is_in_image() { " The image is secured by default; -secure=false starts an open node." } else { "" }
     )]
     Missing,
+    /// An open node would refuse even the clients on its own machine.
+    #[error(
+        "{}. If the clients have private addresses, add -hlisten {}:{}",
+        public_refusal(.0.ip()),
+        if .0.is_ipv4() { "0.0.0.0" } else { "[::]" },
+        .0.port()
+    )]
+    OnlyPublic(SocketAddr),
     /// `-insecure` or `-securing`, which both admit callers without credentials, does not fit this node.
     #[error("{0}")]
     Insecure(String),

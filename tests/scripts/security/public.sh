@@ -41,6 +41,22 @@ is_refused() {
 }
 b=(-haddr "$IP:11001" -raddr "$IP:12001")
 
+# A node that listens only on public addresses starts only if it may have clients.
+e=(-haddr "$PUBLIC:11005" -raddr "$PUBLIC:12005")
+exits 78 "$PUBLIC is a public address" conclave -id e "${e[@]}" e
+exits 78 'add -hlisten [::]:11005' conclave -id e -haddr '[2001:db8::1]:11005' e
+for flag in -secure -hlisten=0.0.0.0:11005 "-rlisten=$IP:12005" -insecure; do
+  rm -rf e
+  start e "${e[@]}" "$flag"
+  ready $PUBLIC:11005
+  stop e
+done
+start e "${e[@]}"
+ready $PUBLIC:11005
+logs e "$PUBLIC is a public address"
+answers 201 '' --interface "$IP" -X PUT $PUBLIC:11005/api/keys/k -d private
+stop e
+
 start_a
 answers 201 '' -X PUT "$IP:11000/api/keys/k" -d kept -H 'X-Forwarded-For: 192.168.0.7'
 http=403 json=403 code=7
