@@ -48,7 +48,6 @@ async fn alert_rules_and_grafana_name_metrics_that_a_cluster_has() {
 fn the_manifests_have_this_version() {
     let image = format!("image: conclave:{}\n", env!("CARGO_PKG_VERSION"));
     for file in [
-        "backups.yaml",
         "compose.yaml",
         "conclave.yaml",
         "rescue.yaml",

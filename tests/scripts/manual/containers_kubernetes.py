@@ -1,6 +1,5 @@
 """The checks of containers.py for Kubernetes. Each stays within a new namespace."""
 
-import re
 import shlex
 from pathlib import Path
 
@@ -95,11 +94,6 @@ def scale(shell: Shell) -> None:
     shell.run(f"{IN_CLIENT} conclave backup --from-etcd https://conclave:2379 {login} --out etcd.backup")
 
 
-def commands_of(manifest: Path) -> str:
-    """Returns the indented lines of the comment with which a manifest begins."""
-    return "".join(re.findall(r"(?m)^#   (.*\n)", manifest.read_text()))
-
-
 def bucket(shell: Shell) -> None:
     create_namespace(shell)
     cluster = start(shell)
@@ -125,21 +119,10 @@ def restore(shell: Shell) -> None:
     create_namespace(shell)
     cluster = start(shell)
     _, now = shell.commands("Back up in Kubernetes")
-    schedule, fetch = (commands_of(shell.folder / name) for name in ("backups.yaml", "fetch-backups.yaml"))
     commands = shell.commands("Restore in Kubernetes")
     shell.run(now)
     cluster.expect_refusal(commands)
     cluster.expect_restore("restore", commands)
-
-    shell.edit("backups.yaml", 'KEEP, value: "24"', 'KEEP, value: "2"')
-    for _ in range(3):
-        cluster.add_keys()
-        shell.run(schedule)
-    shell.run(fetch)
-    files = sorted(shell.folder.glob("backups/*"))
-    assert len(files) == 2, f"the job should keep two backups: {files}"
-    files[-1].replace(shell.folder / "conclave.backup")
-    cluster.expect_restore("restore of a scheduled backup", commands)
 
     cluster.add_keys()
     cluster.expect_keys("before the loss of two volumes")

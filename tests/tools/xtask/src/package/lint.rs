@@ -61,9 +61,7 @@ fn manifest(workspace: &Workspace) -> Result<()> {
     let mut validator = workspace.command(validator);
     validator.args([
         "--strict",
-        "packaging/backups.yaml",
         "packaging/conclave.yaml",
-        "packaging/fetch-backups.yaml",
         "packaging/rescue.yaml",
         "packaging/restore.yaml",
         "packaging/verify-backup.yaml",
