@@ -4,6 +4,9 @@
 //! tokens. The new cluster therefore continues at the time in microseconds since 2026. No cluster
 //! makes a million revisions a second, so that number is above all that were used, also those of an
 //! earlier restore. It stays below 2^53, which JavaScript's numbers hold exactly.
+//!
+//! A clock that was wrong once may have put the saved numbers ahead of the time. The new cluster then
+//! keeps that distance, which the lost cluster cannot have exceeded either.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -56,14 +59,22 @@ pub(super) fn describe(first: Option<u64>) -> String {
 fn at(now_ms: u64, written_ms: u64, last_used: u64) -> Result<u64, String> {
     let revision = number_at(now_ms);
     let written = date(written_ms);
+    // A write before 2026 had a wrong clock or none, so the time since then is unknown.
+    let is_after_write = EPOCH_MS < written_ms && written_ms < now_ms;
     if revision == 0 {
         Err("which is before 2026".to_owned())
     } else if now_ms.saturating_add(DAY_MS) < written_ms {
         Err(format!("but the last write was at {written}"))
-    } else if revision <= last_used {
-        Err("which is before an earlier restore of this data, or before its first lock".to_owned())
+    } else if revision <= last_used && !is_after_write {
+        Err(format!(
+            "which is before an earlier restore of this data or its first lock, and the last write \
+             was at {written}"
+        ))
     } else if now_ms.saturating_sub(written_ms.max(EPOCH_MS)) > AHEAD_MS || revision >= 1 << 52 {
         Err(format!("and the last write was at {written}"))
+    } else if is_after_write {
+        let lead = last_used.saturating_sub(number_at(written_ms));
+        Ok(revision.saturating_add(lead))
     } else {
         Ok(revision)
     }
@@ -78,6 +89,20 @@ pub(super) fn date(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_that_are_ahead_of_a_corrected_clock_keep_their_distance() {
+        let written = EPOCH_MS + 100 * DAY_MS;
+        let last = number_at(written + DAY_MS);
+        // Also once the clock has passed the saved number: the lost cluster went on from there.
+        for passed_ms in [1, DAY_MS, DAY_MS + 1, 2 * DAY_MS] {
+            let first = at(written + passed_ms, written, last);
+            assert_eq!(first, Ok(last + passed_ms * 1_000));
+        }
+        for (now, written) in [(written, written), (written - 1, written), (written, 0)] {
+            assert!(at(now, written, last).unwrap_err().contains("first lock"));
+        }
+    }
 
     #[test]
     fn only_a_plausible_clock_gives_a_revision() {
