@@ -230,7 +230,7 @@ async fn changes_during_a_failing_run_cause_one_further_run() {
     put(&cluster[0], "app/a", "1").await;
     let script = "printf $CONCLAVE_REVISION >revision; cat out/current/a >>runs
         until [ -e go ]; do sleep 0.02; done; cat out/current/a >>runs; false";
-    let _mirror = start(&cluster, &["--", "sh", "-c", script]);
+    let _mirror = start(&cluster, &["--retry", "1h", "--", "sh", "-c", script]);
     until_file_has(&cluster, "runs", "1").await;
     put(&cluster[0], "app/a", "2").await;
     let revision = put(&cluster[0], "app/a", "3").await;

@@ -4,6 +4,7 @@
 mod bulk;
 mod counters;
 mod credentials;
+mod failed_commands;
 mod guards;
 mod holders;
 mod listings;

@@ -21,6 +21,7 @@ use super::check::{CheckFailure, CheckFlags};
 use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
 use super::folders::{folder_name, warn_of_empty};
+use super::watch::{IGNORE_FAILURES, MIN_RETRY_PAUSE, next_pause};
 use super::{CommandResult, NO, say};
 use crate::cli::tool::{ToolError, cannot_make};
 use crate::platform::files;
@@ -39,8 +40,8 @@ gets a node's stale copy during an outage, unless you give --level consistent; -
 An empty folder replaces files only if they came from that folder of the same cluster.
 
 COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
-come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless
-it has succeeded for the present files.
+come meanwhile cause one further run. If it fails, the new files stay, and it runs again until it
+succeeds. At the start, it runs unless it has succeeded for the present files.
 
 With --check, new files become current only if PROGRAM succeeds. Otherwise the last files stay, and
 the newest revision is checked at each change, and after pauses that grow to a minute.
@@ -55,9 +56,6 @@ Exit codes: 0 done, 1 the check has failed or an empty folder was not published 
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
-/// The pause after a failed check. It doubles up to the longest, while the folder does not change.
-const FIRST_CHECK_PAUSE: Duration = Duration::from_secs(1);
-const MAX_CHECK_PAUSE: Duration = Duration::from_secs(60);
 
 const CHECK_HELP: &str = "Publish new files only if this program succeeds. Its argument is a private directory with all files";
 
@@ -88,7 +86,7 @@ pub(in crate::cli) struct MirrorFlags {
     /// End when COMMAND fails, with its exit code.
     #[arg(long, requires = "command")]
     stop: bool,
-    /// When COMMAND fails, run it again after this time, or at the next change.
+    /// The pause before a failed COMMAND runs again, unless the files change [default: 1s, doubling up to 1m].
     #[arg(long, value_name = "TIME", value_parser = positive, requires = "command", conflicts_with_all = ["stop", "once"])]
     retry: Option<Duration>,
     #[command(flatten)]
@@ -187,7 +185,7 @@ impl FolderMirror {
         };
         self.directory.sweep();
         let new = self.files_of(&state);
-        let written = Box::pin(self.update(new, FIRST_CHECK_PAUSE)).await;
+        let written = Box::pin(self.update(new, MIN_RETRY_PAUSE)).await;
         if let Ok(Some(code)) = written {
             return Ok(code);
         }
@@ -222,8 +220,8 @@ impl FolderMirror {
             };
             if has_changed || is_disk_full || time_until(self.next_check) == Some(Duration::ZERO) {
                 let check_pause = match self.next_check {
-                    Some((_, last)) if !has_changed => last.saturating_mul(2).min(MAX_CHECK_PAUSE),
-                    _ => FIRST_CHECK_PAUSE,
+                    Some((_, last)) if !has_changed => next_pause(last),
+                    _ => MIN_RETRY_PAUSE,
                 };
                 // The feed cannot go on while its state is borrowed.
                 let new = self.files_of(&feed.state());
@@ -396,19 +394,19 @@ impl FolderMirror {
         if let Some(signal) = stopped_by {
             return Ok(Some(code_of(signal)));
         }
-        self.next_run = flags
-            .retry
-            .filter(|_| code != 0)
-            .map(|pause| (clock::now(), pause));
+        let last_pause = self.next_run.take().map_or(Duration::ZERO, |it| it.1);
         if code == 0 {
             self.directory.set_handled();
             return Ok(None);
         }
         let must_end = flags.stop || flags.once;
-        let when = match flags.retry {
-            Some(pause) => format!("in {}", humantime::format_duration(pause)),
-            None if must_end => "at the next start".to_owned(),
-            None => "at the next change".to_owned(),
+        let when = if must_end {
+            "at the next start".to_owned()
+        } else {
+            let pause = flags.retry.unwrap_or_else(|| next_pause(last_pause));
+            self.next_run = Some((clock::now(), pause));
+            let pause = humantime::format_duration(pause);
+            format!("in {pause}, or at the next change; {IGNORE_FAILURES}")
         };
         let program = flags.command[0].display();
         say(&format!(
