@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::UNIX_EPOCH;
 
 use conclave_tests::api::key_history::put;
@@ -32,13 +31,14 @@ async fn once(cluster: &Cluster, more: &[&str], code: i32) -> String {
 }
 
 fn start(cluster: &Cluster, more: &[&str]) -> Child {
+    let messages = File::create(cluster.folder().join("messages")).expect("a new file");
     let mut command = Command::new(conclave());
     command
         .args(["mirror", "app", "out", "-a", &cluster.addresses().join(",")])
         .args(more);
     command
         .current_dir(cluster.folder())
-        .stderr(Stdio::null())
+        .stderr(messages)
         .kill_on_drop(true)
         .spawn()
         .expect("a mirror")
@@ -60,6 +60,14 @@ async fn until_file_has(cluster: &Cluster, name: &str, expected: &str) {
     wait_for(name, SOON, async || {
         let found = read(&cluster.folder().join(name));
         (found == expected).then_some(()).ok_or(found)
+    })
+    .await;
+}
+
+async fn until_said(cluster: &Cluster, words: &str) {
+    wait_for(words, SOON, async || {
+        let messages = read(&cluster.folder().join("messages"));
+        messages.contains(words).then_some(()).ok_or(messages)
     })
     .await;
 }
@@ -118,7 +126,7 @@ async fn only_changes_are_written_and_only_own_files_are_removed() {
 }
 
 #[tokio::test]
-async fn keys_that_cannot_be_files_are_skipped() {
+async fn a_folder_with_a_key_that_cannot_be_a_file_is_not_published() {
     let cluster = Cluster::single().await;
     let (absolute, long, deep) = (
         text(&cluster.folder().join("escaped")),
@@ -139,18 +147,58 @@ async fn keys_that_cannot_be_files_are_skipped() {
         &deep,
     ];
     let good = ["a/b", "b", "..c", "line\nbreak", &long[1..]];
-    cluster[0]
-        .send(&put_all(bad.iter().chain(&good), "1"))
-        .await
-        .expect_status(200);
-    let messages = once(&cluster, &[], 0).await;
-    assert_eq!(messages.matches("skipped").count(), bad.len(), "{messages}");
-    assert!(!messages.contains('\x1b') && !Path::new(&absolute).exists());
+    let markers = ["", "a/", "b/", "empty/"];
+    for request in [put_all(good, "1"), put_all(markers, "")] {
+        cluster[0].send(&request).await.expect_status(200);
+    }
+    assert!(!once(&cluster, &[], 0).await.contains("cannot"));
+    for name in bad {
+        cluster[0]
+            .send(&put_all([name], "1"))
+            .await
+            .expect_status(200);
+        let messages = once(&cluster, &["--allow-empty", "--", "./absent"], 1).await;
+        assert!(
+            messages.contains("cannot be files") && !messages.contains('\x1b'),
+            "{messages}"
+        );
+        let delete = json!({"then": [{"op": "delete", "key": format!("app/{name}")}]});
+        let delete = Request::post("/api/txn", delete.to_string());
+        cluster[0].send(&delete).await.expect_status(200);
+    }
+    assert!(!Path::new(&absolute).exists());
     let tree = current(&cluster);
     assert_eq!(
         BTreeSet::from_iter(contents(&tree).into_keys()),
         good.map(|it| tree.join(it)).into()
     );
+}
+
+#[tokio::test]
+async fn a_name_that_only_the_file_system_refuses_is_not_left_out() {
+    let cluster = Cluster::single().await;
+    let part = "x".repeat(99) + "/";
+    put(&cluster[0], &format!("app/{}a", part.repeat(10)), "1").await;
+    // The directory leaves less than the key's length of the longest path.
+    let directory = part.repeat(if cfg!(target_os = "linux") { 35 } else { 5 });
+    let address = cluster[0].http_address();
+    let line = ["mirror", "app", &directory, "--once", "-a", &address];
+    let exit = run(cluster.folder(), &line, 1).await;
+    assert!(exit.stderr.contains("cannot be files"), "{exit:?}");
+    assert!(!cluster.folder().join(directory).join("current").exists());
+}
+
+#[tokio::test]
+async fn a_running_mirror_keeps_its_last_complete_folder_and_goes_on() {
+    let cluster = Cluster::single().await;
+    put(&cluster[0], "app/db", "1").await;
+    let _mirror = start(&cluster, &[]);
+    until_file_has(&cluster, "out/current/db", "1").await;
+    put(&cluster[0], "app/db/host", "2").await;
+    until_said(&cluster, "cannot be files: `db`").await;
+    assert_eq!(read(&current(&cluster).join("db")), "1");
+    cluster[0].delete("/api/keys/app/db").await;
+    until_file_has(&cluster, "out/current/db/host", "2").await;
 }
 
 #[tokio::test]
@@ -271,24 +319,10 @@ async fn a_failed_check_runs_again_for_the_newest_revision_with_growing_pauses()
     let cluster = Cluster::single().await;
     executable(&cluster.folder().join("check"), "test -e go");
     put(&cluster[0], "app/a", "1").await;
-    let _mirror = Command::new(conclave())
-        .args(["mirror", "app", "out", "--check", "./check", "-a"])
-        .arg(cluster[0].http_address())
-        .current_dir(cluster.folder())
-        .stderr(File::create(cluster.folder().join("messages")).unwrap())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let until_said = async |words: &str| {
-        wait_for(words, SOON, async || {
-            let messages = read(&cluster.folder().join("messages"));
-            messages.contains(words).then_some(()).ok_or(messages)
-        })
-        .await;
-    };
-    until_said("again in 2s").await;
+    let _mirror = start(&cluster, &["--check", "./check"]);
+    until_said(&cluster, "again in 2s").await;
     let revision = put(&cluster[0], "app/a", "2").await;
-    until_said(&format!("revision {revision} is not published")).await;
+    until_said(&cluster, &format!("revision {revision} is not published")).await;
     assert!(!cluster.folder().join("out/current").exists());
     fs::write(cluster.folder().join("go"), "").unwrap();
     until_file_has(&cluster, "out/current/a", "2").await;

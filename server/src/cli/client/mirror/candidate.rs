@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use conclave_client::Conclave;
 
 use super::MirrorFiles;
-use super::file_names::{FileNameFilter, say_skipped};
+use super::file_names::{describe_unusable, split_usable};
 use crate::cli::client::check::{Check, CheckFailure};
 use crate::cli::client::connection::ClusterFlags;
+use crate::cli::client::say;
 use crate::cli::work_folder::WorkFolder;
 use crate::platform::{self, files};
 
@@ -34,17 +35,21 @@ impl CandidateFiles {
         let path = parent.path().join("files");
         files::create_folder(&path, files::PRIVATE_FOLDER)?;
         let mut names = BTreeSet::new();
-        for (name, value) in FileNameFilter::default().usable(keys) {
+        let (usable, mut unusable) = split_usable(keys);
+        for (name, value) in usable {
             let file = path.join(platform::os_string(&name));
             match write_file(&file, &value, mode) {
                 Err(error) if files::is_name_refused(&error) => {
-                    say_skipped(&name, &error.to_string());
+                    unusable.push(describe_unusable(&name, &error.to_string()));
                 }
                 Err(error) => return Err(error),
                 Ok(()) => {
                     names.insert(name);
                 }
             }
+        }
+        for key in unusable {
+            say(&format!("skipped {key}"));
         }
         Ok(Self {
             path,

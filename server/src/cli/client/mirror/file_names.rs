@@ -1,41 +1,35 @@
 //! Decides which keys can be files. No accepted name leads out of its directory.
 
 use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
 
 use super::MirrorFiles;
-use crate::cli::client::{key_name, say};
+use crate::cli::client::key_name;
 use crate::platform::IS_WINDOWS;
 use crate::util::text::escape_controls;
 
 const PART_BYTES: usize = 255;
 const PATH_BYTES: usize = 1_024;
 
-/// Leaves out the keys that cannot be files, with one warning for each.
-#[derive(Default)]
-pub(super) struct FileNameFilter {
-    skipped: BTreeSet<Vec<u8>>,
-}
-
-impl FileNameFilter {
-    pub(super) fn usable(&mut self, keys: &MirrorFiles) -> MirrorFiles {
-        let valid = keys.keys().filter(|name| obstacle(name).is_none());
-        let directories: BTreeSet<_> = valid.flat_map(|name| parents(name)).collect();
-        let reported = std::mem::take(&mut self.skipped);
-        let mut files = keys.clone();
-        for name in keys.keys() {
-            let clash = directories
-                .contains(&name[..])
-                .then_some("other keys need a directory of this name");
-            if let Some(reason) = obstacle(name).or(clash) {
-                if !reported.contains(name) {
-                    say_skipped(name, reason);
-                }
-                files.remove(name);
-                self.skipped.insert(name.clone());
+/// Returns the keys that can be files, and a description of each key that cannot.
+pub(super) fn split_usable(keys: &MirrorFiles) -> (MirrorFiles, Vec<String>) {
+    let valid = keys.keys().filter(|name| obstacle(name).is_none());
+    let directories: BTreeSet<_> = valid.flat_map(|name| parents(name)).collect();
+    let (mut files, mut unusable) = (keys.clone(), Vec::new());
+    for (name, value) in keys {
+        let clash = directories
+            .contains(&name[..])
+            .then_some("other keys need a directory of this name");
+        if let Some(reason) = obstacle(name).or(clash) {
+            files.remove(name);
+            // Consul marks a folder with an empty key that ends in a slash. No data is missing without it.
+            let is_marker = value.is_empty() && matches!(name[..], [] | [.., b'/']);
+            if !is_marker {
+                unusable.push(describe_unusable(name, reason));
             }
         }
-        files
     }
+    (files, unusable)
 }
 
 fn obstacle(name: &[u8]) -> Option<&'static str> {
@@ -83,11 +77,22 @@ pub(super) fn parents(name: &[u8]) -> impl Iterator<Item = &[u8]> {
         .map(|at| &name[..at])
 }
 
-pub(super) fn say_skipped(name: &[u8], reason: &str) {
-    say(&format!(
-        "skipped `{:.200}`: {reason}",
-        escape_controls(&key_name::shown(name))
-    ));
+pub(super) fn describe_unusable(name: &[u8], reason: &str) -> String {
+    let name = escape_controls(&key_name::shown(name));
+    format!("`{name:.200}` ({reason})")
+}
+
+/// Returns the error for a key whose name the file system has refused.
+pub(super) fn refused_name(name: &[u8], cause: &io::Error) -> io::Error {
+    io::Error::new(
+        ErrorKind::InvalidFilename,
+        describe_unusable(name, &cause.to_string()),
+    )
+}
+
+/// Returns true for an error of [`refused_name`]. The system's own errors have no inner error.
+pub(super) fn is_refused_name(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::InvalidFilename && error.get_ref().is_some()
 }
 
 #[cfg(test)]

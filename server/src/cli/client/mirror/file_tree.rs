@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::MirrorFiles;
-use super::file_names::{parents, say_skipped};
+use super::file_names::{parents, refused_name};
 use crate::platform;
 use crate::platform::files;
 use crate::runtime::clock;
@@ -85,7 +85,7 @@ impl FileTree {
             };
             match add() {
                 Err(error) if files::is_name_refused(&error) => {
-                    say_skipped(name, &error.to_string())
+                    return Err(refused_name(name, &error));
                 }
                 added => added?,
             }

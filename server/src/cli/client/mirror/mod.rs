@@ -28,7 +28,7 @@ use crate::platform::files;
 use crate::runtime::clock;
 use directory::MirrorDirectory;
 use feed::{FolderFeed, MirroredFolder};
-use file_names::FileNameFilter;
+use file_names::{is_refused_name, split_usable};
 
 pub(super) use candidate::CandidateFiles;
 
@@ -38,6 +38,7 @@ Replaced files stay for a minute, or for 100 further changes. Reads are consiste
 gets a node's stale copy during an outage, unless you give --level consistent; --once needs
 --level stale for that.
 An empty folder replaces files only if they came from that folder of the same cluster.
+While a key cannot be a file, such as `db` beside `db/host`, the last files stay.
 
 COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
 come meanwhile cause one further run. If it fails, the new files stay, and it runs again until it
@@ -50,12 +51,14 @@ Examples:
   conclave mirror nginx/ /etc/nginx/live --check ./test-nginx -- nginx -s reload
   conclave mirror app/ config --once
 
-Exit codes: 0 done, 1 the check has failed or an empty folder was not published (with --once),
+Exit codes: 0 done, 1 an empty, incomplete or rejected folder was not published (with --once),
 64 invalid command line, 69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error,
 75 another mirror uses DIR, 77 refused, 78 invalid -c file; with --once or --stop that of COMMAND.";
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// Most keys that one message names.
+const MAX_NAMED_KEYS: usize = 10;
 
 const CHECK_HELP: &str = "Publish new files only if this program succeeds. Its argument is a private directory with all files";
 
@@ -121,12 +124,12 @@ pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
         .unwrap_or_else(|| default_mode(&flags.connection));
     let mut mirror = FolderMirror {
         directory: MirrorDirectory::open(&flags.directory, mode)?,
-        filter: FileNameFilter::default(),
         signals: Signals::listen()?,
         revision: None,
         next_run: None,
         next_check: None,
         is_waiting_for_keys: false,
+        unusable_keys: None,
         cluster,
         flags,
     };
@@ -154,7 +157,6 @@ struct FolderMirror {
     flags: MirrorFlags,
     cluster: Conclave,
     directory: MirrorDirectory,
-    filter: FileNameFilter,
     signals: Signals,
     /// The revision that the files show, once the folder has been read.
     revision: Option<u64>,
@@ -163,6 +165,8 @@ struct FolderMirror {
     /// The same for the check, while it has rejected the newest files.
     next_check: Option<(Instant, Duration)>,
     is_waiting_for_keys: bool,
+    /// The reported keys, while they keep the newest revision from being published.
+    unusable_keys: Option<String>,
 }
 
 /// The files that one revision of the folder gives.
@@ -171,6 +175,21 @@ struct RevisionFiles {
     revision: u64,
     has_keys: bool,
     files: MirrorFiles,
+    /// Describes each key that cannot be a file.
+    unusable: Vec<String>,
+}
+
+impl RevisionFiles {
+    fn of(state: &MirroredFolder) -> Self {
+        let (files, unusable) = split_usable(&state.keys);
+        Self {
+            origin: state.origin.clone(),
+            revision: state.revision,
+            has_keys: !state.keys.is_empty(),
+            files,
+            unusable,
+        }
+    }
 }
 
 fn time_until(due: Option<(Instant, Duration)>) -> Option<Duration> {
@@ -184,7 +203,7 @@ impl FolderMirror {
             signal = self.signals.next() => return Ok(code_of(signal)),
         };
         self.directory.sweep();
-        let new = self.files_of(&state);
+        let new = RevisionFiles::of(&state);
         let written = Box::pin(self.update(new, MIN_RETRY_PAUSE)).await;
         if let Ok(Some(code)) = written {
             return Ok(code);
@@ -193,7 +212,9 @@ impl FolderMirror {
         // Also after a failure: a full disk needs the space.
         let interrupted = self.finish_sweep().await;
         written.map_err(|error| self.write_error(&error))?;
-        let refused = (self.is_waiting_for_keys || self.next_check.is_some()).then_some(NO);
+        let is_refused =
+            self.is_waiting_for_keys || self.next_check.is_some() || self.unusable_keys.is_some();
+        let refused = is_refused.then_some(NO);
         Ok(code.or(interrupted).or(refused).unwrap_or(0))
     }
 
@@ -224,7 +245,7 @@ impl FolderMirror {
                     _ => MIN_RETRY_PAUSE,
                 };
                 // The feed cannot go on while its state is borrowed.
-                let new = self.files_of(&feed.state());
+                let new = RevisionFiles::of(&feed.state());
                 match Box::pin(self.update(new, check_pause)).await {
                     Ok(Some(code)) => return Ok(code),
                     Ok(None) => is_disk_full = false,
@@ -256,15 +277,6 @@ impl FolderMirror {
         }
     }
 
-    fn files_of(&mut self, state: &MirroredFolder) -> RevisionFiles {
-        RevisionFiles {
-            origin: state.origin.clone(),
-            revision: state.revision,
-            has_keys: !state.keys.is_empty(),
-            files: self.filter.usable(&state.keys),
-        }
-    }
-
     /// Publishes the files, unless a guard keeps the last ones. Returns an exit code if a signal ends
     /// the check.
     async fn update(
@@ -273,6 +285,11 @@ impl FolderMirror {
         check_pause: Duration,
     ) -> io::Result<Option<u8>> {
         let was_rejected = self.next_check.take().is_some();
+        let (revision, reported) = (new.revision, self.unusable_keys.take());
+        if !new.unusable.is_empty() {
+            self.refuse_incomplete(&new.unusable, revision, reported.as_deref());
+            return Ok(None);
+        }
         let must_wait = new.files.is_empty()
             && !self.flags.allow_empty
             && self.directory.has_foreign_files(&new.origin);
@@ -287,36 +304,61 @@ impl FolderMirror {
             && !self.directory.shows(&new.files)
         {
             let candidate = self.directory.candidate(&new.files)?;
-            let (connection, revision) = (&self.flags.connection, Some(new.revision));
+            let connection = &self.flags.connection;
             let verdict = tokio::select! {
                 biased;
                 signal = self.signals.next() => return Ok(Some(code_of(signal))),
-                verdict = candidate.check(&check, connection, &self.cluster, revision) => verdict,
+                verdict = candidate.check(&check, connection, &self.cluster, Some(revision)) => verdict,
             };
             if let Err(failure) = verdict {
-                self.say_rejected(&failure, new.revision, check_pause);
+                self.say_rejected(&failure, revision, check_pause);
                 self.next_check = Some((clock::now(), check_pause));
                 return Ok(None);
             }
         }
-        self.publish(new, has_waited || was_rejected).map(|()| None)
+        match self.publish(new, has_waited || was_rejected || reported.is_some()) {
+            Err(error) if is_refused_name(&error) => {
+                self.refuse_incomplete(&[error.to_string()], revision, reported.as_deref());
+            }
+            published => published?,
+        }
+        Ok(None)
+    }
+
+    /// Names the keys that cannot be files, unless the last message has named the same ones.
+    fn refuse_incomplete(&mut self, unusable: &[String], revision: u64, reported: Option<&str>) {
+        let mut keys = unusable[..unusable.len().min(MAX_NAMED_KEYS)].join(", ");
+        if unusable.len() > MAX_NAMED_KEYS {
+            keys += " and others";
+        }
+        if reported != Some(keys.as_str()) {
+            let folder = folder_name(&self.flags.prefix);
+            let cause = format!("the folder `{folder}` has keys that cannot be files: {keys}");
+            let step = "; rename or delete these keys, or mirror a folder without them";
+            self.say_unpublished(&cause, revision, step);
+        }
+        self.unusable_keys = Some(keys);
     }
 
     fn say_rejected(&self, failure: &CheckFailure, revision: u64, pause: Duration) {
-        let link = self.flags.directory.join("current");
-        let state = if self.directory.is_new() {
-            "does not exist yet"
-        } else {
-            "stays as it is"
-        };
         let next = if self.flags.once {
             String::new()
         } else {
             let pause = humantime::format_duration(pause);
             format!("; it runs again in {pause}, or at the next change")
         };
+        self.say_unpublished(&failure.to_string(), revision, &next);
+    }
+
+    fn say_unpublished(&self, cause: &str, revision: u64, next: &str) {
+        let link = self.flags.directory.join("current");
+        let state = if self.directory.is_new() {
+            "does not exist yet"
+        } else {
+            "stays as it is"
+        };
         say(&format!(
-            "{failure}, so revision {revision} is not published, and `{}` {state}{next}",
+            "{cause}, so revision {revision} is not published, and `{}` {state}{next}",
             link.display()
         ));
     }
