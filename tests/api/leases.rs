@@ -17,6 +17,27 @@ async fn grant_as(node: &TestNode, id: &str) -> Response {
     node.post("/api/leases", &body.to_string()).await
 }
 
+#[tokio::test]
+async fn a_page_of_leases_is_bounded_in_the_bytes_of_its_keys() {
+    const LEASES: usize = 400;
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    let ids = Vec::from_iter((1..=LEASES).map(|id| id.to_string()));
+    for some in ids.chunks(50) {
+        futures::future::join_all(some.iter().map(|id| grant_as(node, id))).await;
+    }
+    let put = |at: usize| json!({"op": "put", "key": format!("{at:01000}"), "value": "", "lease": ids[at / 3]});
+    let puts = json!({"then": Vec::from_iter((0..3 * LEASES).map(put))});
+    node.post("/api/txn", &puts.to_string())
+        .await
+        .expect_status(200);
+
+    let first = node.get("/api/leases?limit=1000").await.json();
+    assert_eq!(first["next_start"], "351");
+    let rest = node.get("/api/leases?limit=1000&start=351").await.json();
+    assert_eq!(rest["leases"].as_array().map(Vec::len), Some(50));
+}
+
 async fn renew(node: &TestNode, id: &str) -> Response {
     node.post(&format!("/api/leases/{id}/renew"), "").await
 }

@@ -21,6 +21,8 @@ use crate::state::{self, Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome}
 const LEASES: &str = "/api/leases/";
 /// Keys that a listing shows of each lease.
 const LISTED_KEYS: usize = 3;
+/// A page ends once its keys have this many bytes. JSON and Base64 can make them seven times as long.
+const PAGE_KEY_BYTES: usize = 1 << 20;
 
 /// `POST /api/leases {"ttl_ms"}`.
 pub(crate) async fn grant(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
@@ -142,9 +144,17 @@ pub(crate) async fn list(State(edge): State<Edge>, uri: Uri) -> Result<Response,
     let render = move || {
         let state = &view.state;
         let mut leases = state.leases().from(start);
-        let shown = |lease| info(state, lease, &caller, LISTED_KEYS);
+        let (mut shown, mut key_bytes) = (Vec::new(), 0);
+        while shown.len() < limit
+            && key_bytes < PAGE_KEY_BYTES
+            && let Some(lease) = leases.next()
+        {
+            let lease = info(state, lease, &caller, LISTED_KEYS);
+            key_bytes += lease.keys.iter().flatten().map(String::len).sum::<usize>();
+            shown.push(lease);
+        }
         let page = LeaseList {
-            leases: leases.by_ref().take(limit).map(shown).collect(),
+            leases: shown,
             count: state.leases().len() as u64,
             next_start: leases.next().map(|(id, _)| id.to_string()),
         };
