@@ -29,7 +29,7 @@ pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>,
         return Ok(None);
     }
     let now_ms = clock::wall_ms();
-    let (figures, written_ms) = (whole.figures(), whole.wall_time_ms());
+    let (figures, written_ms) = (whole.figures(), whole.numbered_at_ms());
     let revision = if figures.is_of_etcd() {
         // etcd's revision says nothing about the clock: `etcdutl --bump-revision` sets any.
         at(now_ms, written_ms, 0).map(|it| it.max(figures.revision + SKIPPED_ETCD_REVISIONS))
