@@ -85,3 +85,31 @@ async fn a_ttl_counts_only_when_the_counter_is_created() {
     }
     assert_eq!(node.get("/api/keys/n").await.text(), "3");
 }
+
+#[tokio::test]
+async fn a_form_with_only_parameters_replaces_no_value() {
+    const FORM: &str = "application/x-www-form-urlencoded";
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    let post = async |label: &str, body: &'static str| {
+        let request = Request::post("/api/keys/n", body).header("Content-Type", label);
+        node.send(&request).await
+    };
+    post(FORM, "41").await.expect_status(201);
+    let part = "--B\r\nContent-Disposition: form-data; name=add\r\n\r\n1\r\n--B--\r\n";
+    for (label, body) in [
+        (FORM, "add=1"),
+        (FORM, "ttl=30"),
+        (FORM, "restore=1&cas=2&prev=true"),
+        ("multipart/form-data; boundary=B", part),
+    ] {
+        let refusal = post(label, body).await.expect_status(400);
+        assert!(refusal.text().contains("in the URL"), "{refusal:?}");
+    }
+    assert_eq!(node.get("/api/keys/n").await.text(), "41");
+    let texts = ["", "add", "ttl=5&a=1", "ttl=5\n", "ttl=5,a=1", "key=a"].map(|it| (FORM, it));
+    for (label, body) in texts.into_iter().chain([("text/plain", "add=1")]) {
+        post(label, body).await.expect_status(200);
+        assert_eq!(node.get("/api/keys/n").await.text(), body);
+    }
+}

@@ -1,6 +1,7 @@
 //! Finds the value in a request body: the body itself, or the field `value` of a form.
 //!
-//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged.
+//! `curl -d` labels every body as a form, so a form without a field `value` is stored unchanged,
+//! unless it has only the route's parameters.
 //! Beside `value`, a form may carry the same conditions as the query. Any other field is refused,
 //! because dropping it would lose data.
 
@@ -19,6 +20,8 @@ use crate::state::{self, ContentType};
 
 /// Form fields that are treated as the query parameter of the same name.
 const FIELDS: [&str; 5] = ["cas", "prevExist", "prevIndex", "prevValue", "ttl"];
+/// The other parameters of a write. They count only in the query.
+const QUERY_ONLY: [&str; 5] = ["add", "lease", "prev", "redirect", "restore"];
 
 const URL_ENCODED: &str = "application/x-www-form-urlencoded";
 const MULTIPART: &str = "multipart/form-data";
@@ -34,7 +37,8 @@ pub(crate) struct SubmittedValue {
 ///
 /// # Errors
 ///
-/// 400 for an unusable content type or an unknown field beside `value=`; 413 above the limit.
+/// 400 for an unusable content type, an unknown field beside `value=`, or a form that has only
+/// parameters; 413 above the limit.
 pub(crate) fn submitted(
     headers: &HeaderMap,
     body: Bytes,
@@ -50,14 +54,38 @@ pub(crate) fn submitted(
         true => Some(value_field(url_encoded(&body).map(decode_field), params)?),
         false => multipart_value(label.as_deref(), &body, params)?,
     };
-    if field.is_none()
-        && label
-            .as_ref()
-            .is_some_and(|label| has_type(label, URL_ENCODED))
-    {
-        refuse_saved_form(&body)?;
+    if let (None, Some(label)) = (&field, &label) {
+        if has_type(label, URL_ENCODED) {
+            refuse_saved_form(&body)?;
+            // Forms escape these bytes, so such a body is a text of settings that begins with `ttl=`.
+            let is_settings = |text: &[u8]| text.iter().any(|it| b"=\n\r".contains(it));
+            if !url_encoded(&body).any(|(_, text)| is_settings(text)) {
+                refuse_only_parameters(url_encoded(&body).map(|(name, _)| name))?;
+            }
+        } else if has_type(label, MULTIPART) {
+            let fields = multipart::fields(label, body.clone())?;
+            refuse_only_parameters(fields.iter().map(|field| field.name.as_bytes()))?;
+        }
     }
     checked(headers, field.unwrap_or_else(|| unchanged(label, body)))
+}
+
+/// Refuses a form such as `add=1` or `ttl=30`, which would replace the value that it is meant for.
+fn refuse_only_parameters<'a>(mut names: impl Iterator<Item = &'a [u8]>) -> Result<(), Failure> {
+    let parameter = |name: &[u8]| {
+        let mut known = FIELDS.into_iter().chain(QUERY_ONLY);
+        known.find(|it| it.as_bytes() == name)
+    };
+    match names.next().and_then(parameter) {
+        Some(first) if names.all(|name| parameter(name).is_some()) => {
+            Err(Failure::invalid(format!(
+                "the form has the parameter `{first}` and no `value`; put parameters in the URL, as \
+                 in `?{first}=…`, and send any value as the body. To store this body, send it with \
+                 another Content-Type, such as text/plain"
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a form with a condition or a TTL that a shell or an editor has given a line end or a byte
