@@ -426,3 +426,17 @@ async fn a_part_of_a_value_takes_the_place_of_none() {
     }
     assert_eq!(node.get("/api/keys/a").await.text(), "0123456789");
 }
+
+#[tokio::test]
+async fn a_route_in_the_singular_is_a_key_with_a_hint() {
+    let cluster = Cluster::single().await;
+    for (path, meant) in [
+        ("/lock/job", "/api/locks?"),
+        ("/lease/7", "/api/leases?"),
+        ("/transaction", "/api/txn?"),
+    ] {
+        let written = cluster[0].put(path, "1").await.expect_status(201);
+        let hint = written.expect_header("conclave-hint");
+        assert!(hint.ends_with(meant), "{path}: {hint}");
+    }
+}

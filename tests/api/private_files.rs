@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
+use conclave_tests::secured::secret_at;
 use conclave_tests::tools::DONE_WITHIN;
 use tokio::process::Command;
 
@@ -95,6 +96,30 @@ async fn the_tools_create_private_files() {
     );
     shell(cluster.folder(), &script).await;
     assert_eq!(shared(&cluster.folder().join("out")), [] as [PathBuf; 0]);
+}
+
+#[tokio::test]
+async fn only_the_exports_of_a_secured_cluster_are_private() {
+    let builder = || Cluster::builder().nodes(1);
+    for (builder, expected) in [(builder(), 0o666), (builder().secured(), 0o600)] {
+        let cluster = builder.start().await;
+        let (node, address) = (&cluster[0], cluster[0].http_address());
+        node.put("/api/keys/f/A", "1").await.expect_status(201);
+        let login = secret_at(&address).map(|it| format!("--secret '{}'", it.file.display()));
+        let login = login.unwrap_or_default();
+        let script = format!(
+            r#""$0" export --addr {address} {login} > exported
+            "$0" env f --addr {address} {login} > variables
+            "$0" env f --addr {address} {login} -- true > log
+            "$0" backup --from {address} {login} --out saved
+            "$0" export --backup saved > of-backup"#
+        );
+        shell(cluster.folder(), &script).await;
+        for name in ["exported", "variables", "of-backup"] {
+            assert_eq!(mode(&cluster.folder().join(name)), expected, "{name}");
+        }
+        assert_eq!(mode(&cluster.folder().join("log")), 0o666);
+    }
 }
 
 #[tokio::test]

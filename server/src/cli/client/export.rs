@@ -12,6 +12,7 @@ use super::list::{ListingPointFlags, PrintedListing};
 use super::terminal::{print, progress};
 use super::{CommandResult, say};
 use crate::cli::restore;
+use crate::cli::token::make_output_private;
 use crate::cli::tool::ToolError;
 use crate::http::envelope;
 
@@ -63,6 +64,9 @@ pub(super) async fn run(flags: ExportFlags) -> CommandResult {
         return export_backup(path, &flags.prefix);
     }
     let cluster = flags.connection.open()?;
+    if flags.connection.credentials.logs_in() {
+        make_output_private();
+    }
     let bar = if io::stderr().is_terminal() && !io::stdout().is_terminal() && flags.point.is_now() {
         progress(cluster.count(&flags.prefix).await?)
     } else {
@@ -81,6 +85,9 @@ pub(super) async fn run(flags: ExportFlags) -> CommandResult {
 
 fn export_backup(path: &Path, prefix: &str) -> CommandResult {
     let backup = restore::read_replicated_state(open_input(path)?, path)?;
+    if backup.is_secured {
+        make_output_private();
+    }
     let (state, mut printer) = (backup.state(), ExportPrinter::default());
     if state.with_prefix(prefix).next().is_none() {
         say(&format!(

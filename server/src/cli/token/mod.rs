@@ -260,7 +260,7 @@ fn token_report(token: &str) -> Report {
 }
 
 /// Makes a file private to which standard output is redirected: the shell has created it with its umask.
-fn make_output_private() {
+pub(super) fn make_output_private() {
     if let Ok(output) = files::standard_output()
         && files::is_on_disk(&output).unwrap_or(false)
     {

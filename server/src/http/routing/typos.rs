@@ -40,9 +40,9 @@ pub(super) fn hint(first: &str, reserved: &[&str]) -> Option<HeaderValue> {
     };
     let meant = match first.as_str() {
         _ if is_version => "api/keys",
-        "leases" => "api/leases",
-        "locks" => "api/locks",
-        "txn" => "api/txn",
+        "lease" | "leases" => "api/leases",
+        "lock" | "locks" => "api/locks",
+        "txn" | "txns" | "transaction" | "transactions" => "api/txn",
         _ => match reserved.iter().copied().find(is_near)? {
             // This segment is reserved, but has no route.
             "healthz" => "readyz",
