@@ -60,6 +60,16 @@ async fn a_slip_sets_no_quota() {
 }
 
 #[tokio::test]
+async fn a_prefix_that_is_probably_a_mistake_gets_a_warning() {
+    let cluster = Cluster::single().await;
+    for (prefix, advice) in [("team", "`team/`"), ("jobs/*", "not a wildcard")] {
+        let set = command(&cluster, &format!("quota set {prefix} 1M"), 0).await;
+        assert!(set.stderr.contains(advice), "{set:?}");
+    }
+    assert_eq!(command(&cluster, "quota set user: 1M", 0).await.stderr, "");
+}
+
+#[tokio::test]
 async fn a_registration_waits_for_room_in_its_quota() {
     let cluster = Cluster::single().await;
     command(&cluster, "quota set a 0", 0).await;

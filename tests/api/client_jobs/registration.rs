@@ -95,3 +95,22 @@ async fn a_renamed_token_leaves_no_gap() {
     assert_eq!(last["create_revision"], first["create_revision"]);
     assert_ne!(last["lease"], first["lease"]);
 }
+
+#[tokio::test]
+async fn a_check_that_cannot_run_starts_no_service() {
+    let cluster = Cluster::single().await;
+    let (folder, address) = (cluster.folder(), cluster[0].http_address());
+    fs::write(folder.join("plain"), "").unwrap();
+    for (check, code, advice) in [
+        ("./absent", 127, "not found"),
+        ("plain", 127, "./healthy"),
+        ("test -e /", 127, "without arguments"),
+        ("./plain", 126, "chmod"),
+    ] {
+        let hold = ["hold", "a", "up", "--keep-running", "-a", &address];
+        let line = [&hold[..], &["--check", check, "--", "touch", "ran"]].concat();
+        let exit = run(folder, &line, code).await;
+        exit.assert_refused(&[check, advice]);
+        assert!(!folder.join("ran").exists(), "{check}");
+    }
+}

@@ -51,10 +51,8 @@ exits 64 --check conclave hold a up --keep-running --check-timeout 1s -- touch r
 for name in sick flaky hung taken; do plan $name 1; done
 for name in sick flaky taken; do serve $name --check ./check --signal-command-only; done
 serve hung --check ./check --check-timeout 1s
-serve typo --check ./absent
 for name in sick flaky hung taken; do eventually has_runs $name 3; done
 prints '' conclave ls
-logs typo 'exit code 127'; end typo
 prints 1 grep -c 'result 1' sick.log
 
 plan sick 0 1 1 2; plan flaky 0 1 1 0 1 1 0; plan hung 0; plan taken 0

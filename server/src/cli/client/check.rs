@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::connection::positive;
-use super::job;
+use super::{job, say};
 use crate::cli::tool::ToolError;
 
 /// Each command describes `check` itself, with `mut_arg`.
@@ -48,6 +48,28 @@ impl Check {
         let mut command = job::command(std::slice::from_ref(&self.program))?;
         command.args(directory).stdout(io::stderr());
         Ok(command)
+    }
+
+    /// Reports a program that cannot start, and returns the exit code that a shell would give.
+    pub(super) fn report_unusable(&self) -> Option<u8> {
+        // After other errors, such as an unset PATH, the system may still find the program.
+        let Err(which::Error::CannotFindBinaryPath) = which::which(&self.program) else {
+            return None;
+        };
+        let path = Path::new(&self.program);
+        let (code, problem) = if path.components().count() > 1 && path.exists() {
+            (126, "is not executable; use chmod +x")
+        } else {
+            (
+                127,
+                "was not found; --check takes one program without arguments, so name a script that exists, such as ./healthy",
+            )
+        };
+        let program = path.display();
+        say(&format!(
+            "nothing was started: the check `{program}` {problem}"
+        ));
+        Some(code)
     }
 
     /// Runs the check once. Dropping the future kills its processes. It may run beside a job.

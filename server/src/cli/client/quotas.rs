@@ -147,11 +147,27 @@ pub(super) async fn quota(flags: QuotaFlags) -> CommandResult {
         (QuotaVerb::Rm, Some(_)) => return refuse("`quota rm` takes no SIZE"),
         (QuotaVerb::Set, Some(size)) => {
             cluster.set_quota(&flags.prefix, size).await?;
+            warn_of_prefix(&flags.prefix);
             warn_if_exceeded(&cluster, &flags.prefix).await;
         }
         (QuotaVerb::Rm, None) => cluster.remove_quota(&flags.prefix).await?,
     }
     Ok(0)
+}
+
+/// Warns of a prefix that is valid but probably a mistake. `user:` and `team-` end in a separator.
+fn warn_of_prefix(prefix: &str) {
+    let name = escape_controls(prefix);
+    let problem = if prefix.ends_with('*') {
+        "`*` is not a wildcard here; remove this quota, and set it without the `*`".to_owned()
+    } else if prefix.ends_with(char::is_alphanumeric) {
+        format!(
+            "this also limits keys such as `{name}2/a`; for one folder, remove this quota, and set it for `{name}/`"
+        )
+    } else {
+        return;
+    };
+    say(&format!("warning: `{name}`: {problem}"));
 }
 
 async fn warn_if_exceeded(cluster: &Conclave, prefix: &str) {
