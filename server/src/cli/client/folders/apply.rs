@@ -100,7 +100,7 @@ async fn apply(
 ) -> CommandResult {
     let directory = keys.directory.take().filter(|_| !flags.allow_invalid);
     let (seen, current) = read_folder(cluster, folder).await?;
-    let wanted = keys.into_wanted(&current);
+    let wanted = keys.into_wanted(&current)?;
     wanted.keys().try_for_each(|key| refuse_reserved(key))?;
     let expected = ExpectedFolder::new(folder, &current, &wanted, flags.prune);
     let check = flags.checking.check();

@@ -89,7 +89,7 @@ async fn compare(flags: &DiffFlags, printer: &mut DiffPrinter) -> Result<(), Too
     }
     let (revision, before) = read_folder(&cluster, &folder).await?;
     let (after, label) = match source {
-        Some(keys) => (keys.into_wanted(&before), "source".to_owned()),
+        Some(keys) => (keys.into_wanted(&before)?, "source".to_owned()),
         None => (
             read_folder_at(&cluster, &other, revision).await?,
             format!("revision {revision}"),

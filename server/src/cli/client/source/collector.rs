@@ -1,6 +1,7 @@
 //! Gives a source's keys their names in the target folder, and checks the limits.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use conclave_shared::limits;
 use conclave_shared::plan::source::is_content_type;
@@ -30,6 +31,7 @@ pub(super) struct KeyCollector<'a> {
     source_folder: Option<String>,
     keys: BTreeMap<Vec<u8>, SourceValue>,
     spared: Vec<Vec<u8>>,
+    ignored: Vec<(Vec<u8>, PathBuf)>,
     bytes: usize,
     /// Number of relative names that start with the target folder's name.
     doubled_names: usize,
@@ -87,6 +89,21 @@ impl<'a> KeyCollector<'a> {
             )
         });
         self.spared.push(key);
+    }
+
+    /// Leaves out a file or directory that git ignores.
+    pub(super) fn ignore(&mut self, name: &[u8], path: &Path) {
+        if let Some(key) = self.key_of(name) {
+            let name = key_name::shown(name);
+            self.warn(|| format!("`{name}` is left out, because git ignores it"));
+            self.ignored.push((key, path.to_owned()));
+        }
+    }
+
+    /// Returns true if `--source-folder` names this directory, or one below it.
+    pub(super) fn is_source_folder_in(&self, name: &[u8]) -> bool {
+        let source_folder = self.source_folder.as_deref().unwrap_or_default();
+        source_folder.as_bytes().starts_with(&[name, b"/"].concat())
     }
 
     /// Returns `None` for a name outside `--source-folder`.
@@ -222,6 +239,7 @@ impl<'a> KeyCollector<'a> {
         let keys = SourceKeys {
             values: self.keys,
             spared: self.spared,
+            ignored: self.ignored,
             directory: None,
         };
         Ok((keys, self.warnings))

@@ -7,6 +7,7 @@ mod directory;
 mod dotenv;
 mod error;
 mod format;
+mod ignored;
 mod ini;
 mod json;
 mod memory;
@@ -33,10 +34,10 @@ use self::collector::{KeyCollector, SOURCE_BYTES};
 use self::error::SourceError;
 use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
-use super::import;
 use super::keys::open_input;
-use super::say;
+use super::{import, key_name, say};
 use crate::cli::tool::{Status, ToolError};
+use crate::platform;
 
 const READ_BACKUP: &str = ", or read a backup with `conclave export --backup`";
 const STORE_WHOLE: &str =
@@ -61,6 +62,8 @@ pub(super) struct SourceKeys {
     values: BTreeMap<Vec<u8>, SourceValue>,
     /// The keys of the files and directories that were left out. What is stored there stays as it is.
     spared: Vec<Vec<u8>>,
+    /// The keys and paths of the files and directories that git ignores.
+    ignored: Vec<(Vec<u8>, PathBuf)>,
     /// The directory whose files are the values, if the source is one.
     pub(super) directory: Option<PathBuf>,
 }
@@ -71,7 +74,8 @@ impl SourceKeys {
     }
 
     /// Gives each value without a type that of the `current` key, or else a default.
-    pub(super) fn into_wanted(self, current: &KeySet) -> KeySet {
+    pub(super) fn into_wanted(self, current: &KeySet) -> Result<KeySet, ToolError> {
+        self.refuse_ignored_keys(current)?;
         let typed = self.values.into_iter().map(|(key, value)| {
             let value = value.into_wanted(current.get(&key));
             (key, value)
@@ -85,7 +89,30 @@ impl SourceKeys {
                 }
             }
         }
-        wanted
+        Ok(wanted)
+    }
+
+    /// Programs may read the key of an ignored file, so it must neither stay old nor be pruned.
+    fn refuse_ignored_keys(&self, current: &KeySet) -> Result<(), ToolError> {
+        for (name, path) in &self.ignored {
+            let starting = current.range(name.clone()..).map(|(key, _)| key);
+            for key in starting.take_while(|key| key.starts_with(name)) {
+                let file = match &key[name.len()..] {
+                    [] => path.clone(),
+                    [b'/', rest @ ..] => path.join(platform::os_string(rest)),
+                    _ => continue,
+                };
+                if file.is_file() {
+                    let problem = format!(
+                        "git ignores this file, but it has the key `{}`. To go on storing it, use `git add -f`, or apply a copy outside the checkout; otherwise delete the key with `conclave del`",
+                        key_name::shown(key)
+                    );
+                    let text = format!("nothing was changed: `{}`: {problem}", file.display());
+                    return Err(ToolError::new(Status::Data, text));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
