@@ -70,7 +70,7 @@ impl<'a> KeyCollector<'a> {
         if has_two && !std::mem::replace(&mut self.has_two_slashes, true) {
             self.warn(|| {
                 format!(
-                    "the key `{folder}{}` has two slashes in a row; `mirror` skips all such keys",
+                    "the key `{folder}{}` has two slashes in a row; `mirror` refuses a folder with such keys",
                     key_name::shown(name)
                 )
             });
