@@ -55,7 +55,7 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
         "python3-venv",
         &["faults", "packaging", "scripts", "openapi"],
     ),
-    ("git", "git", &["scripts", "rolling"]),
+    ("git", "git", &["test", "scripts", "rolling"]),
     ("shellcheck", "shellcheck", &["scripts"]),
     (
         "node",
