@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::runtime::{self, clock};
 use crate::storage::{Identity, LogStore, LowerBound};
 
-/// A new term or membership is recorded within this time.
+/// A new term, membership or verdict of divergence is recorded within this time.
 const POLL: Duration = Duration::from_millis(100);
 /// Minimum interval between writes for new entries alone, and after a failed write.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -73,7 +73,8 @@ impl BoundWriter {
             }
             let bound = self.current();
             let is_urgent = bound.position.term != self.stored.position.term
-                || bound.members != self.stored.members;
+                || bound.members != self.stored.members
+                || bound.diverged_at != self.stored.diverged_at;
             if bound != self.stored && (clock::now() >= due || is_urgent && !self.has_failed) {
                 due = clock::now() + INTERVAL;
                 self.write(bound).await;
@@ -87,6 +88,7 @@ impl BoundWriter {
 
     fn current(&self) -> LowerBound {
         let mut bound = self.stored.clone();
+        bound.diverged_at = self.node.diverged_at();
         if let Some(position) = self.log.synced_position() {
             bound.position = position;
             bound.older_copy = false;
@@ -110,7 +112,7 @@ impl BoundWriter {
             Err(_) if had_failed => {}
             Err(error) => tracing::warn!(
                 "cannot write the file `lower-bound` in `{}`: {error}. Until that works, a later \
-                 start may not notice lost log files",
+                 start may not notice lost log files, or forget a divergence",
                 self.directory.display()
             ),
         }

@@ -239,7 +239,7 @@ async fn start_node(
     let options = node_options(parts, &identity, local.memory.clone());
     let (calls, notified) = (Arc::new(asking.clone()), addresses.clone());
     let node = Node::new(options, consensus.clone(), calls, Contact::default());
-    prepare(&node, &identity, last_address, (&recorder.history, multi));
+    prepare(&node, parts, &identity, last_address, &recorder.history);
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     if must_campaign {
         raft.trigger().elect(false).await?;
@@ -278,18 +278,23 @@ async fn start_node(
     })
 }
 
-/// Gives a node whose tasks do not run yet its stores, tells it whether it has restarted, and holds
-/// back a new address.
+/// Gives a node whose tasks do not run yet its stores, tells it whether it has restarted or
+/// diverged, and holds back a new address.
 fn prepare(
     node: &Node,
+    parts: &Components<'_>,
     identity: &Identity,
     last_address: Option<&str>,
-    (history, multi): (&History, &Multi),
+    history: &History,
 ) {
     node.attach_history(history.clone());
-    node.attach_multi_summary(multi.summariser());
+    node.attach_multi_summary(parts.multi.summariser());
     if last_address.is_some() && !identity.unconfirmed {
         node.note_own_restart();
+    }
+    let directory = parts.config.data_dir.as_deref();
+    if let Some(index) = directory.and_then(|path| LowerBound::of(path, identity)?.diverged_at) {
+        node.begin_divergence(index);
     }
     node.hold_address_change();
 }

@@ -69,7 +69,7 @@ impl StoppedNode {
         let StoppedReader {
             machine,
             mut end,
-            damage,
+            mut damage,
         } = reader;
         let Some(state) = FullState::of_machine(&machine) else {
             return Err(codec::invalid(if damage.is_empty() {
@@ -82,6 +82,12 @@ impl StoppedNode {
             }));
         };
         let bound = identity.map_or_else(|| LowerBound::read(path), |it| LowerBound::of(path, it));
+        if bound.as_ref().is_some_and(|it| it.diverged_at.is_some()) {
+            damage.push(format!(
+                "the node of `{}` has diverged: its data differed from the majority's",
+                path.display()
+            ));
+        }
         let bound = bound.map(|bound| bound.position).unwrap_or_default();
         let last = state.figures().last;
         let missing = bound.shortfall(

@@ -6,6 +6,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::http::assert_problem;
+use conclave_tests::tools::{run, text};
 use conclave_tests::{Client, Cluster, Request, TestNode, wait_for};
 use serde_json::json;
 
@@ -145,6 +146,51 @@ async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_
     .await;
     let read = cluster[odd].get("/api/keys/a?level=stale").await;
     assert_eq!(read.text(), WRITTEN);
+}
+
+#[tokio::test]
+async fn the_verdict_outlasts_a_restart_until_a_majority_agrees() {
+    let mut cluster = Cluster::start().await;
+    let (healthy, odd) = (cluster.leader().await, cluster.followers().await[0]);
+    let written = cluster[healthy].put("/api/keys/a", WRITTEN).await;
+    written.expect_status(201);
+    cluster.assert_converged().await;
+    cluster[odd].kill();
+    damage_log(&cluster[odd]);
+    start_diverged(&mut cluster[odd]).await;
+    let bound = cluster[odd].data_dir().join("lower-bound");
+    wait_for("the mark", RECOVERED_WITHIN, async || {
+        let found = std::fs::read_to_string(&bound).expect("a bound");
+        found.contains("diverged_at").then_some(()).ok_or(found)
+    })
+    .await;
+    for node in 0..3 {
+        cluster[node].kill();
+    }
+
+    let (folder, data) = (cluster.folder().to_owned(), text(&cluster[odd].data_dir()));
+    for (command, out) in [("backup", "--out=saved"), ("recover", "--out=new")] {
+        let line = [command, "--data-dir", &data, out, "--accept-damage"];
+        let refused = run(&folder, &line[..4], 65).await;
+        refused.assert_refused(&["diverged", "--accept-damage"]);
+        run(&folder, &line, 0).await;
+    }
+
+    start_diverged(&mut cluster[odd]).await;
+    let read = cluster[odd].get("/api/keys/a?level=stale").await;
+    assert_problem(&read, 503, "diverged");
+
+    cluster[odd].kill();
+    replace_in_log(&cluster[odd], DAMAGED, WRITTEN);
+    start_diverged(&mut cluster[odd]).await;
+    cluster[healthy].start().await;
+    wait_for("the right value", RECOVERED_WITHIN, async || {
+        let read = cluster[odd].get("/api/keys/a?level=stale").await.text();
+        (read == WRITTEN).then_some(()).ok_or(read)
+    })
+    .await;
+    cluster[odd].stop().await;
+    run(&folder, &["recover", "--data-dir", &data, "--dry-run"], 0).await;
 }
 
 async fn assert_gone(node: &TestNode, target: &str) {

@@ -1,9 +1,10 @@
 //! Whether this node has diverged, and so must serve no keys, locks or streams. `replicas.rs` decides.
 //!
 //! A diverged node still votes and stores entries, because its log may be needed for a majority.
+//! The lower bound keeps the verdict across a restart.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
@@ -15,6 +16,8 @@ pub(super) struct Divergence {
     began: Notify,
     /// Stays true when the divergence ends.
     has_begun: AtomicBool,
+    /// The applied index when the latest divergence began.
+    index: AtomicU64,
     end_streams: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -24,6 +27,13 @@ impl Node {
     #[must_use]
     pub fn has_diverged(&self) -> bool {
         self.0.consensus.has_diverged()
+    }
+
+    /// Returns the log index that this node had applied when it diverged; `None` unless it has.
+    #[must_use]
+    pub fn diverged_at(&self) -> Option<u64> {
+        let index = &self.0.health.divergence.index;
+        self.has_diverged().then(|| index.load(Ordering::SeqCst))
     }
 
     /// Refuses to show the state of a diverged node.
@@ -61,12 +71,15 @@ impl Node {
         }
     }
 
-    pub(super) fn begin_divergence(&self) {
-        let divergence = &self.0.health.divergence;
-        divergence.has_begun.store(true, Ordering::SeqCst);
-        if self.0.consensus.set_diverged(true) {
+    /// Stops this node's service until a majority agrees with its state at `index` or later.
+    pub fn begin_divergence(&self, index: u64) {
+        if self.has_diverged() {
             return;
         }
+        let divergence = &self.0.health.divergence;
+        divergence.has_begun.store(true, Ordering::SeqCst);
+        divergence.index.store(index, Ordering::SeqCst);
+        self.0.consensus.set_diverged(true);
         tracing::error!("{}", ServiceError::OwnStateDiverged(self.name().to_owned()));
         divergence.began.notify_waiters();
         if let Some(end_streams) = divergence.end_streams.get() {
@@ -76,8 +89,8 @@ impl Node {
 
     pub(super) fn end_divergence(&self) {
         if self.0.consensus.set_diverged(false) {
-            tracing::info!("no majority disagrees with this node's data: it serves again");
-            // A restart forgets the divergence, so the wrong values must not stay on the disk.
+            tracing::info!("a majority agrees with this node's data: it serves again");
+            // After a restart the node passes its history on again, so the wrong values must not stay on the disk.
             #[cfg(not(feature = "simulation"))]
             self.trim_whole_history();
         }

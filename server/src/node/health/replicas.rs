@@ -114,8 +114,16 @@ impl ReplicaComparisons {
             .collect()
     }
 
-    fn own_verdict(&self, electorate: &Electorate<'_>) -> OwnVerdict {
-        let mut verdict = OwnVerdict::Right;
+    /// `diverged_at` is the log index of an earlier verdict that still holds.
+    fn own_verdict(&self, electorate: &Electorate<'_>, diverged_at: Option<u64>) -> OwnVerdict {
+        // A restart loses the comparisons, and a voter that is behind may agree with an earlier state.
+        let is_disproved = |index| self.has_quorum(electorate, |it| it.index >= index);
+        let mut verdict = if diverged_at.is_none_or(is_disproved) {
+            OwnVerdict::Right
+        } else {
+            OwnVerdict::Undecided
+        };
+
         // Only voters decide: a learner or a read replica may have an outdated membership.
         for id in self.voters_with(electorate, |it| !it.is_equal()) {
             let sample = &self.samples[&id];
@@ -207,9 +215,11 @@ impl Node {
         if self.is_removed() {
             return;
         }
-        match self.with_electorate(&self.facts(), |it| replicas.own_verdict(it)) {
+        let applied = self.0.consensus.published().position().applied_index;
+        let diverged_at = self.diverged_at();
+        match self.with_electorate(&self.facts(), |it| replicas.own_verdict(it, diverged_at)) {
             OwnVerdict::Right => self.end_divergence(),
-            OwnVerdict::Diverged => self.begin_divergence(),
+            OwnVerdict::Diverged => self.begin_divergence(applied),
             // The loss of a voter makes no wrong state right, and no right one wrong.
             OwnVerdict::Undecided => {}
         }
@@ -229,7 +239,7 @@ impl Node {
         }
     }
 
-    /// Compares as soon as the other voters are likely to answer, because no verdict survives a restart.
+    /// Compares as soon as the other voters are likely to answer, because a restart can change the state.
     /// A voter that does not answer may be starting too, so that is no outage.
     async fn compare_after_restart(&self) {
         while !self.has_leader() {
@@ -386,7 +396,7 @@ mod tests {
             is_quorum: &|ids| majority::is_quorum(&sets, ids),
         };
         let others = replicas.diverged_members(&electorate);
-        (replicas.own_verdict(&electorate), others)
+        (replicas.own_verdict(&electorate, None), others)
     }
 
     #[test]
@@ -422,6 +432,20 @@ mod tests {
         check("learners", &[&[1]], &both, Right);
         check("joint", &[&[1, 2], &[1, 2, 3]], &both, Undecided);
         check("both sets", &[&[1, 2, 3], &[2, 3, 4]], &both, Diverged);
+    }
+
+    #[test]
+    fn only_a_quorum_that_agrees_since_the_verdict_ends_it() {
+        let electorate = Electorate {
+            own: 1,
+            voters: THREE[0],
+            is_quorum: &|ids| ids.len() >= 2,
+        };
+        let verdict = |samples: &[_]| after(samples).own_verdict(&electorate, Some(9));
+        assert_eq!(verdict(&[]), Undecided, "alone after a restart");
+        assert_eq!(verdict(&[(2, 8, 0)]), Undecided, "a voter that is behind");
+        assert_eq!(verdict(&[(4, 9, 0)]), Undecided, "a learner");
+        assert_eq!(verdict(&[(2, 9, 0)]), Right);
     }
 
     #[test]

@@ -98,6 +98,9 @@ pub struct LowerBound {
     /// A leader has shown that the cluster lacks the last committed entry of these files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ahead: bool,
+    /// The node had applied this log index when it found that it has diverged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diverged_at: Option<u64>,
 }
 
 impl LowerBound {
@@ -114,6 +117,7 @@ impl LowerBound {
             in_memory: Vec::new(),
             original_at: None,
             ahead: false,
+            diverged_at: None,
         }
     }
 
@@ -210,6 +214,7 @@ mod tests {
             in_memory: Vec::new(),
             original_at: None,
             ahead: false,
+            diverged_at: None,
         };
         bound.write(folder.path()).unwrap();
         assert_eq!(LowerBound::read(folder.path()).as_ref(), Some(&bound));
