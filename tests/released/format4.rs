@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use conclave_tests::api::leases::{HOUR_MS, all_keys, lease};
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::{Cluster, TestNode, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::json;
 
 use crate::directories::{self, OPENED_FORMAT, assert_opened_format};
@@ -32,7 +32,9 @@ async fn assert_whole(node: &TestNode) {
     })
     .await;
     // Only the etcd API shows the compaction. In a backup's header, the lease count follows it.
-    let backup = node.get("/api/cluster/snapshot").await.expect_status(200);
+    let snapshot = Request::get("/api/cluster/snapshot");
+    let snapshot = snapshot.header("Accept", "application/vnd.conclave.snapshot");
+    let backup = node.send(&snapshot).await.expect_status(200);
     let length = u32::from_be_bytes(*backup.body.first_chunk().expect("a header"));
     let end = [OPENED_FORMAT, COMPACTED, 2, 0, 0, 0, 0, 0];
     assert!(backup.body[..8 + length as usize].ends_with(&end));

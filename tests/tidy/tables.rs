@@ -18,6 +18,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // Pure logic, with no network or disk I/O.
     ("formation", &["raft", "state"]),
     ("discovery", &[]),
+    ("quota_plan", &["state"]),
     ("events", &["state", "runtime"]),
     // For the timeouts that must nest.
     ("events/mod", &["state", "runtime", "raft"]),
@@ -98,6 +99,23 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "http/api/backup",
+        &["backup", "serving", "node", "runtime", "multi"],
+    ),
+    (
+        "http/api/folders",
+        &[
+            "serving",
+            "gateway",
+            "node",
+            "events",
+            "state",
+            "runtime",
+            "util",
+            "quota_plan",
+        ],
+    ),
+    (
         "etcd",
         &[
             "serving", "gateway", "node", "state", "runtime", "metrics", "security",
@@ -133,6 +151,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // An export of a backup has the JSON of the API.
     ("cli/client/export", &["http"]),
     ("cli/client/key_name", &["state"]),
+    ("cli/client/folders/writing", &["quota_plan"]),
+    ("cli/client/import/quotas", &["quota_plan"]),
     (
         "cli/client/login/machine",
         &["outbound", "runtime", "security"],

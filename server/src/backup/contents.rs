@@ -26,7 +26,7 @@ fn multi_part(multi: &MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> +
 
 impl BackupContents {
     /// Returns the encoded backup. The reader must stop at the first error.
-    pub(super) fn chunks(self) -> BoxStream<'static, io::Result<Bytes>> {
+    pub(crate) fn chunks(self) -> BoxStream<'static, io::Result<Bytes>> {
         let start = (multi_part(&self.multi), self.multi);
         let multi = stream::try_unfold(start, |(mut records, state)| async move {
             let (record, records) = runtime::blocking(move || (records.next(), records)).await?;
@@ -38,14 +38,19 @@ impl BackupContents {
         multi.chain(snapshot).boxed()
     }
 
-    /// Returns the padded form. It begins with its length, so the multi-master keys are encoded twice.
-    pub(crate) async fn padded(self) -> io::Result<PaddedBackup> {
+    /// Returns the size of the encoded backup. That encodes the multi-master keys once more.
+    pub(crate) async fn measure(&self) -> io::Result<u64> {
         let multi = self.multi.clone();
         let multi_bytes = runtime::blocking(move || {
             let lengths = multi_part(&multi).map(|record| Ok(record?.len() as u64));
             lengths.sum::<io::Result<u64>>()
         });
-        let bytes = multi_bytes.await?? + self.snapshot.bytes();
+        Ok(multi_bytes.await?? + self.snapshot.bytes())
+    }
+
+    /// Returns the padded form, which begins with its length.
+    pub(crate) async fn padded(self) -> io::Result<PaddedBackup> {
+        let bytes = self.measure().await?;
         Ok(PaddedBackup::new(self.chunks(), bytes))
     }
 }

@@ -1,5 +1,5 @@
-//! Backups that a node makes of both key spaces: at a fixed interval, or for a client of etcd's API.
-//! `contents` encodes a backup, and `padded` gives it the form that such clients accept.
+//! Backups that a node makes of both key spaces: at a fixed interval, or for a client.
+//! `contents` encodes a backup, and `padded` gives it the form that etcd's clients accept.
 //!
 //! `schedule` decides when, `source` refuses data that is old or wrong, and `archive` decides which
 //! backups count and which are removed. `writers` detects a clone that uses the same names, and
@@ -34,3 +34,7 @@ pub(crate) use schedule::BackupScheduler;
 /// record length far above the limit. The multi-master part follows even if it is empty, so that
 /// `restore` looks for no second file.
 pub(crate) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";
+
+/// The `Accept` header that asks for a backup without its multi-master part. It is no query
+/// parameter, because a node of 0.9.0 would refuse that.
+pub(crate) const SNAPSHOT_ONLY: &str = "application/vnd.conclave.snapshot";

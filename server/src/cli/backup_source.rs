@@ -20,7 +20,7 @@ use super::left_source;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
-use crate::backup::BOTH_PARTS;
+use crate::backup::{BOTH_PARTS, SNAPSHOT_ONLY};
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{MultiState, state_file};
 use crate::runtime::clock;
@@ -104,7 +104,7 @@ impl<'a> BackupReader<'a> {
         match self {
             Self::Running(source) => {
                 let path = format!("/api/cluster/snapshot?level={}", source.options.level);
-                let download = source.download(&path).await?;
+                let download = source.download(&path, SNAPSHOT_ONLY).await?;
                 Ok(SnapshotPart::Download(Box::new(download)))
             }
             Self::Stopped(directory, damage, say) => {
@@ -130,7 +130,7 @@ impl<'a> BackupReader<'a> {
                 if status.is_ok_and(|it| it.state == "open" && it.keys == 0) {
                     return Ok(None);
                 }
-                let download = source.download("/api/multi/snapshot").await?;
+                let download = source.download("/api/multi/snapshot", "*/*").await?;
                 Ok(Some(MultiPart::Download(Box::new(download))))
             }
             Self::Stopped(directory, _, say) => {
@@ -245,8 +245,9 @@ async fn leader_instead(options: &BackupFlags, node: &Conclave, say: fn(&str)) -
 }
 
 impl RunningSource<'_> {
-    async fn download(&self, path: &str) -> Result<Download<'_>, ToolError> {
-        let answer = self.client.request("GET", path).download().send().await;
+    async fn download(&self, path: &str, accept: &str) -> Result<Download<'_>, ToolError> {
+        let request = self.client.request("GET", path).header("accept", accept);
+        let answer = request.download().send().await;
         let answer = answer.map_err(|error| {
             let advice = match error.code() {
                 Some("not_caught_up" | "no_leader") => "; --level stale saves what the node has",

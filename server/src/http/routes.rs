@@ -349,14 +349,10 @@ fn cluster_routes() -> Vec<RouteRow> {
             .returns(200, json::<cluster::TransferResult>())
             .errors(&[Members]),
         get("/api/cluster/snapshot", api::backup::download)
-            .about(
-                Cluster,
-                Needs::ReadAll,
-                "Download a backup without the multi-master keys",
-            )
+            .about(Cluster, Needs::ReadAll, "Download a backup")
             .takes(&[p::BACKUP])
             .returns(200, FILE)
-            .errors(&[Read, Backup]),
+            .errors(&[Read, Backup, Multi]),
         post("/api/cluster/snapshot", api::cluster::snapshot)
             .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())

@@ -60,10 +60,14 @@ fn piped(folder: &Path, source: &[&str]) -> Vec<u8> {
     output.stdout
 }
 
-/// Saves both key spaces with plain HTTP, as `NAME` and `NAME.multi`.
+/// Saves both key spaces as `NAME` and `NAME.multi`, with the requests of an earlier release's command.
 async fn download_pair(cluster: &Cluster, name: &str) {
-    for (ending, part) in [("", "cluster"), (".multi", "multi")] {
-        let download = cluster[0].get(&format!("/api/{part}/snapshot")).await;
+    for (ending, target) in [
+        ("", "/api/cluster/snapshot?level=consistent"),
+        (".multi", "/api/multi/snapshot"),
+    ] {
+        let request = Request::get(target).header("User-Agent", "conclave/0.9.0");
+        let download = cluster[0].send(&request).await;
         let file = cluster.folder().join(format!("{name}{ending}"));
         fs::write(file, &download.body).expect("a written file");
     }
@@ -87,6 +91,15 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
     // A stream that ends after its first part is no backup either.
     assert!(stream == fs::read(folder.join("live")).unwrap());
     assert!(!folder.join("live.multi").exists());
+    for (query, agent) in [
+        ("?level=stale", "curl/8.5.0"),
+        ("?level=stale", "conclave/0.10.0"),
+        ("", "conclave/0.9.0"),
+    ] {
+        let request = Request::get(&format!("/api/cluster/snapshot{query}"));
+        let download = cluster[0].send(&request.header("User-Agent", agent)).await;
+        assert!(download.body == stream, "{agent} got another backup");
+    }
     download_pair(&cluster, "pair").await;
     let snapshot = fs::read(folder.join("pair")).unwrap();
     fs::write(
@@ -206,6 +219,8 @@ async fn damage_is_named_and_costs_no_other_keys() {
     );
     start_on(&mut cluster[0], &folder.join("new")).await;
     assert_problem(&cluster[0].get(KEYS).await, 503, "multi_closed");
+    let download = cluster[0].get("/api/cluster/snapshot").await;
+    assert_problem(&download, 503, "multi_closed");
     let partial = run(&folder, &["backup", "--from", &http, "--out", "b"], 69).await;
     partial.assert_refused(&["multi-master keys were not saved", LOG]);
     assert!(folder.join("b").exists() && !folder.join("b.multi").exists());
