@@ -29,6 +29,7 @@ pub(crate) use names::{MARK_SUFFIX, ScheduledBackup};
 pub(crate) use objects::check_bucket;
 pub(crate) use padded::{PADDED, PaddedBackup, PaddedReader};
 pub(crate) use schedule::BackupScheduler;
+pub(crate) use source::current_multi;
 
 /// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
 /// record length far above the limit. The multi-master part follows even if it is empty, so that

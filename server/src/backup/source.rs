@@ -33,7 +33,7 @@ pub(super) async fn check_current(node: &Node) -> Result<(), String> {
 }
 
 /// Returns the multi-master keys, with every change that the reachable members have reported.
-pub(super) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiState, String> {
+pub(crate) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiState, String> {
     let voters = node.status().members.iter().filter(|it| it.voter).count();
     let others = majority::size(voters) - 1;
     runtime::timeout(CATCH_UP, multi.caught_up(others))

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::files::{Files, is_disk_full};
+use super::files::{Files, StateFile, is_disk_full};
 use super::recent::ViewWriter;
 use super::state::{MultiChange, MultiWrite, StateCopy, distinct};
-use super::{Error, MultiOutcome, MultiShared};
+use super::{Error, Multi, MultiOutcome, MultiShared};
 use crate::runtime::{self, clock};
 use crate::storage::Reservation;
 
@@ -33,6 +33,17 @@ pub(super) enum Job {
     Changes(ChangesJob),
     /// A member's state, and the channel to signal once it is durable.
     Merge(StateCopy, oneshot::Sender<()>),
+    /// See [`Multi::compact`]. The channel is dropped after a failure.
+    Compact(oneshot::Sender<()>),
+}
+
+impl Multi {
+    /// Rewrites the files, so that none has a value that was deleted or replaced before this call.
+    /// Returns false if the disk has no room or fails, or another state file is being written.
+    pub async fn compact(&self) -> bool {
+        let (done, is_done) = oneshot::channel();
+        self.0.jobs.send(Job::Compact(done)).is_ok() && is_done.await.is_ok()
+    }
 }
 
 /// A write of a client.
@@ -167,6 +178,7 @@ impl MultiWriter {
         let before = self.keeper.view.clone();
         // Queue capacity and disk space stay reserved until after the sync.
         let mut held = Vec::new();
+        let mut compaction = None;
         for job in group {
             match job {
                 Job::Write(job) => {
@@ -176,6 +188,7 @@ impl MultiWriter {
                     });
                     answers.push((job, answer));
                 }
+                Job::Compact(done) => compaction = Some(done),
                 // A member's changes may depend on a full copy, so they wait until it is durable.
                 job if self.merging.is_some() || copy.is_some() => self.waiting.push_back(job),
                 Job::Changes(job) => {
@@ -209,9 +222,10 @@ impl MultiWriter {
         answer(answers);
         drop(held);
         match copy {
-            Some((copy, done)) => self.merge(copy, done),
-            None => self.save_long_log(),
+            Some((copy, done)) => self.merge(copy, done)?,
+            None => self.save_long_log()?,
         }
+        compaction.map_or(Ok(()), |done| self.compact(done))
     }
 
     /// Converts a client's write into a change.
@@ -283,19 +297,32 @@ impl MultiWriter {
             Some(_) => self.merging = Some(done),
             None => drop(done.send(())),
         }
-        self.save()
+        self.save(None)
+    }
+
+    fn compact(&mut self, done: oneshot::Sender<()>) -> io::Result<()> {
+        // A state file that is being written has an earlier state. The caller tries again.
+        if self.saving.is_some() || self.merging.is_some() {
+            return Ok(());
+        }
+        if self.files.as_ref().is_none_or(Files::is_compact) {
+            let (Ok(()) | Err(())) = done.send(());
+            return Ok(());
+        }
+        self.save(Some(done))
     }
 
     fn save_long_log(&mut self) -> io::Result<()> {
         let is_long = self.files.as_ref().is_some_and(Files::is_long);
         match is_long && self.saving.is_none() {
-            true => self.save(),
+            true => self.save(None),
             false => Ok(()),
         }
     }
 
     /// Starts a thread that writes a state file. On a full disk the attempt is repeated later.
-    fn save(&mut self) -> io::Result<()> {
+    /// `done` is signalled once the older files are gone.
+    fn save(&mut self, done: Option<oneshot::Sender<()>>) -> io::Result<()> {
         let state = self.keeper.view.state.clone();
         let file = match self.shown.disk.fits(state.bytes()) {
             true => self
@@ -303,8 +330,15 @@ impl MultiWriter {
                 .and_then(|files| files.map(Files::next_log).transpose()),
             false => Err(io::ErrorKind::StorageFull.into()),
         };
+        let write = move |file: StateFile| {
+            let bytes = file.write(&state)?;
+            if let Some(done) = done.filter(|_| file.is_oldest()) {
+                let (Ok(()) | Err(())) = done.send(());
+            }
+            Ok(bytes)
+        };
         match file {
-            Ok(file) => self.saving = file.map(|file| thread::spawn(move || file.write(&state))),
+            Ok(file) => self.saving = file.map(|file| thread::spawn(move || write(file))),
             Err(error) if is_disk_full(&error) => self.failed = Some(clock::now()),
             Err(error) => return Err(error),
         }
@@ -320,7 +354,7 @@ impl MultiWriter {
         }
         let is_due = self.failed.is_none_or(|at| clock::since(at) >= AGAIN);
         match self.merging.is_some() && self.saving.is_none() && is_due {
-            true => self.save(),
+            true => self.save(None),
             false => Ok(()),
         }
     }

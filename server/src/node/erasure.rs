@@ -2,7 +2,7 @@
 //!
 //! Applying the erasure hides the earlier changes from new readers. This task then takes them from the
 //! open streams, and deletes every file that may hold one: the history's older segments, the older
-//! snapshot, and the log's older files.
+//! snapshot, the log's older files, and the older files of the multi-master keys.
 //!
 //! Nothing records the progress on disk. Each step finds out from the files whether it is done, so a
 //! start simply runs all steps again. The task never gives up, and the status says what stops it.
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::history::ErasureStatus;
+use futures::future::BoxFuture;
 
 use super::Node;
 use crate::runtime;
@@ -23,6 +24,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 type Obstacle = Box<dyn Error + Send + Sync>;
 
+/// Removes the deleted and replaced values from a node's multi-master files, or returns the obstacle.
+pub type MultiEraser = Box<dyn Fn(Node) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+
 /// How far this process has come.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ErasureProgress {
@@ -32,6 +36,11 @@ pub(super) struct ErasureProgress {
 }
 
 impl Node {
+    /// Attaches the last step of an erasure. Later calls are ignored.
+    pub fn attach_multi_eraser(&self, eraser: MultiEraser) {
+        drop(self.0.multi_eraser.set(eraser));
+    }
+
     /// Returns the last revision whose changes are erased, or 0.
     #[must_use]
     pub fn erased_revision(&self) -> u64 {
@@ -128,7 +137,11 @@ impl Node {
 
         // The log is purged beyond the floor, so the current snapshot is a later one.
         let files = &consensus.erasable_files;
-        Ok(Some(files.delete_older_snapshots().await?))
+        let set_aside = files.delete_older_snapshots().await?;
+        if let Some(erase_multi) = self.0.multi_eraser.get() {
+            erase_multi(self.clone()).await?;
+        }
+        Ok(Some(set_aside))
     }
 
     async fn separate_log(&self, floor: u64) -> std::io::Result<Option<u64>> {

@@ -4,6 +4,7 @@ mod bound_recorder;
 pub(crate) mod disk;
 mod etcd_addresses;
 mod history_task;
+mod multi_erasure;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -289,6 +290,7 @@ fn prepare(
 ) {
     node.attach_history(history.clone());
     node.attach_multi_summary(parts.multi.summariser());
+    node.attach_multi_eraser(multi_erasure::eraser(parts.multi.clone()));
     if last_address.is_some() && !identity.unconfirmed {
         node.note_own_restart();
     }

@@ -121,6 +121,46 @@ async fn no_member_keeps_an_erased_value_even_if_it_was_down_or_is_killed_meanwh
 }
 
 #[tokio::test]
+async fn no_file_keeps_a_deleted_or_replaced_multi_master_value() {
+    let mut cluster = Cluster::start().await;
+    let (leader, absent) = (cluster.leader().await, cluster.followers().await[0]);
+    let (deleted, replaced) = ("/api/multi/keys/deleted", "/api/multi/keys/replaced");
+    for key in [deleted, replaced] {
+        cluster[leader].put(key, PASSWORD).await.expect_status(201);
+    }
+    wait_for("the password on a follower", SOON, async || {
+        let read = cluster[absent].get(replaced).await.text();
+        (read == PASSWORD).then_some(()).ok_or(read)
+    })
+    .await;
+    cluster[absent].kill();
+    cluster[leader].delete(deleted).await.expect_status(200);
+    let written = cluster[leader].put(replaced, "new").await;
+    written.expect_status(200);
+
+    let floor = erase(&cluster[leader]).await;
+    wait_finished(&cluster[leader], floor).await;
+    cluster[absent].start().await;
+    for node in cluster.nodes() {
+        wait_finished(node, floor).await;
+        assert_eq!(files_with_password(&node.data_dir()), [] as [PathBuf; 0]);
+    }
+
+    // The new files alone have the present values.
+    for node in 0..3 {
+        cluster[node].kill();
+    }
+    cluster[absent].spawn();
+    wait_for("the present value", SOON, async || {
+        let read = cluster[absent].try_get(replaced).await;
+        let read = read.map_err(|failure| failure.to_string())?.text();
+        (read == "new").then_some(()).ok_or(read)
+    })
+    .await;
+    cluster[absent].get(deleted).await.expect_status(404);
+}
+
+#[tokio::test]
 async fn a_folder_that_a_repair_has_set_aside_is_named_and_kept() {
     let mut cluster = Cluster::single().await;
     let written = leak_password(&cluster).await;

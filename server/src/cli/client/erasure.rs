@@ -32,8 +32,8 @@ Exit codes: 0 erased, even if a member has not finished, 1 the answer was not ye
 
 const WARNING: &str = "this erases the earlier versions of ALL keys for good, so nobody can undo an \
     earlier change. Present values stay: overwrite or delete the password first";
-const REMAINS: &str = "Not erased: present values, multi-master keys, earlier backups and exports, \
-    folders that a repair has set aside, and the data directories of former members.";
+const REMAINS: &str = "Not erased: present values, earlier backups and exports, folders that a \
+    repair has set aside, and the data directories of former members.";
 
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_ANSWER_BYTES: u64 = 256;

@@ -1,0 +1,18 @@
+//! The step of an erasure that rewrites the files of the multi-master keys.
+
+use crate::backup::current_multi;
+use crate::multi::Multi;
+use crate::node::{MultiEraser, Node};
+
+pub(super) fn eraser(multi: Multi) -> MultiEraser {
+    Box::new(move |node| Box::pin(erase(node, multi.clone())))
+}
+
+async fn erase(node: Node, multi: Multi) -> Result<(), String> {
+    // A delete does not travel through Raft, so it can arrive after the erasure that followed it.
+    current_multi(&node, &multi).await?;
+    if multi.compact().await {
+        return Ok(());
+    }
+    Err("it cannot rewrite its multi-master files yet; check the free disk space".to_owned())
+}
