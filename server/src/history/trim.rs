@@ -36,13 +36,17 @@ pub(super) struct DiskLimit {
     room: Box<dyn Fn() -> DiskRoom + Send + Sync>,
 }
 
-/// Returns how many of these bytes the disk needs for writes. May block.
-pub(super) type SpaceForWrites = Box<dyn Fn(u64) -> u64 + Send + Sync>;
+/// Takes the bytes of the history, and those that it is about to store. Returns how many it must delete
+/// for writes to go on, or `None` if the new bytes cannot fit. May block.
+pub(super) type SpaceForWrites = Box<dyn Fn(u64, u64) -> Option<u64> + Send + Sync>;
 
 impl History {
     /// Lets even the newest revisions go, as far as `needed_of` asks for the history's bytes. Later
     /// calls are ignored.
-    pub fn yield_to_writes(&self, needed_of: impl Fn(u64) -> u64 + Send + Sync + 'static) {
+    pub fn yield_to_writes(
+        &self,
+        needed_of: impl Fn(u64, u64) -> Option<u64> + Send + Sync + 'static,
+    ) {
         drop(self.0.space_for_writes.set(Box::new(needed_of)));
     }
 
@@ -108,12 +112,53 @@ impl HistoryInner {
         Ok(backlog)
     }
 
+    /// Deletes the oldest segments that writes need the space of. Returns false if `incoming` bytes
+    /// do not fit even then.
+    pub(super) fn make_room(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        incoming: u64,
+    ) -> io::Result<bool> {
+        let (segments, Some(needed_of)) = (&store.segments, self.space_for_writes.get()) else {
+            return Ok(true);
+        };
+        let needed = match needed_of(segments.size(), incoming) {
+            Some(0) => return Ok(true),
+            Some(needed) => needed,
+            None => return Ok(false),
+        };
+        let first_kept = segments.first_after_freeing(needed);
+        while let Some(front) = writer.front.filter(|it| it.position.segment < first_kept) {
+            self.floor.fetch_max(front.header.last, Ordering::AcqRel);
+            writer.front = page::next(&store.index, front.first)?;
+        }
+        segments.remove_before(first_kept.min(segments.end().segment))?;
+
+        // One large revision can fill the disk with the segment that is being appended to.
+        if first_kept == u64::MAX {
+            segments.begin_next()?;
+            segments.remove_before(segments.end().segment)?;
+        }
+        if !std::mem::replace(&mut writer.has_yielded, true) {
+            tracing::warn!(
+                "the disk is nearly full, so this node deletes its oldest history, and undo reaches \
+                 back less far: free some space, or enlarge the disk"
+            );
+        }
+        self.note_oldest_time(store, writer)?;
+
+        // The deletion may have freed nothing.
+        Ok(needed_of(0, incoming).is_some())
+    }
+
     /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.
     pub(super) fn drop_pages(
         &self,
         store: &Store,
         writer: &mut PageWriter,
     ) -> io::Result<TrimBacklog> {
+        self.make_room(store, writer, 0)?;
         let too_old = writer.age_clock.cutoff_ms(self.limits.age);
         let disk_limit = self.disk_limit.get();
         let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
@@ -128,9 +173,6 @@ impl HistoryInner {
             }
             _ => 0,
         };
-        let needed_of = self.space_for_writes.get();
-        let needed = needed_of.map_or(0, |needed_of| needed_of(store.segments.size()));
-        let first_beside_writes = store.segments.first_after_freeing(needed);
 
         let mut dropped = 0;
         while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
@@ -138,7 +180,7 @@ impl HistoryInner {
             let newer_revisions = kept.revisions - u64::from(header.sets);
             let is_needless = header.last <= self.floor()
                 || newer_revisions >= self.limits.revisions
-                || front.position.segment < first_affordable.max(first_beside_writes)
+                || front.position.segment < first_affordable
                 || kept.bytes > self.limits.bytes
                 || header.wall_ms < too_old;
             if !is_needless {
@@ -150,12 +192,6 @@ impl HistoryInner {
         }
         let first_needed = writer.front.map_or(store.segments.end(), |it| it.position);
         store.segments.remove_before(first_needed.segment)?;
-
-        // One large revision can fill the disk with the segment that is being appended to.
-        if needed > 0 && first_beside_writes == u64::MAX && writer.front.is_none() {
-            store.segments.begin_next()?;
-            store.segments.remove_before(store.segments.end().segment)?;
-        }
         if dropped > 0 || self.oldest_wall_ms.load(Ordering::Relaxed) == 0 {
             self.note_oldest_time(store, writer)?;
         }

@@ -9,7 +9,7 @@ use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
 use super::trim::TrimBacklog;
-use super::{HistoryInner, Stats};
+use super::{HistoryInner, PULL_BYTES, Stats};
 use crate::events::{AgeClock, RingEntry};
 use crate::runtime::clock;
 use crate::state::ChangeSet;
@@ -36,6 +36,8 @@ pub(super) struct PageWriter {
     pub(super) cleaned_floor: Option<u64>,
     /// The last erased revision after which a new segment is known to begin.
     pub(super) separated: u64,
+    /// This process has deleted history to make room for writes, and has logged that.
+    pub(super) has_yielded: bool,
 }
 
 impl PageWriter {
@@ -220,9 +222,14 @@ impl HistoryInner {
         if entry.revision() > erased {
             self.separate_erased(store, writer, erased)?;
         }
-        if entry.bytes() > page::LONGEST_SET {
-            let (revision, bytes) = (entry.revision(), entry.bytes());
-            tracing::warn!("revision {revision} is too large for the history ({bytes} bytes)");
+        // The disk's reserve has room for one batch of smaller revisions.
+        let (revision, bytes) = (entry.revision(), entry.bytes());
+        if bytes > page::LONGEST_SET
+            || (bytes > PULL_BYTES && !self.make_room(store, writer, bytes as u64)?)
+        {
+            tracing::warn!(
+                "revision {revision} is too large for the history or its disk ({bytes} bytes)"
+            );
             return self.start_over(store, writer, revision);
         }
         let first_ms = self.first_open_wall_ms();

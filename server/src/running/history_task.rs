@@ -52,7 +52,7 @@ impl HistoryTask {
             history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
         }
         let space = disk.clone();
-        history.yield_to_writes(move |spare| space.needed_of(spare));
+        history.yield_to_writes(move |spare, incoming| space.needed_of(spare, incoming));
         let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
         let syncing = history
             .clone()

@@ -260,6 +260,10 @@ async fn a_history_that_fills_the_disk_yields_to_writes() {
         })
         .await;
     };
+    for number in 0..40 {
+        let written = node.put(&format!("/api/keys/files/{number}"), &value).await;
+        written.expect_status(201);
+    }
     // The history of these writes is larger than the disk.
     for _ in 0..140 {
         rewrite(node).await;
@@ -268,7 +272,23 @@ async fn a_history_that_fills_the_disk_yields_to_writes() {
         node.status_number("oldest_revision").await,
         node.status_number("revision").await,
     );
-    assert!((10..newest - 40).contains(&oldest), "{oldest} to {newest}");
+    assert!((10..newest - 5).contains(&oldest), "{oldest} to {newest}");
+
+    // This one revision is larger than the free space.
+    wait_for("the delete", NOTICED_WITHIN, async || {
+        let answer = node.delete("/api/keys/files/?recursive=true").await;
+        (answer.status == 200).then_some(()).ok_or(answer.text())
+    })
+    .await;
+    for _ in 0..60 {
+        rewrite(node).await;
+    }
+    assert!(
+        !node.stderr().contains("history is disabled"),
+        "{}",
+        node.log_tail()
+    );
+    let newest = node.status_number("revision").await;
 
     // With this reserve, the node starts on a disk that its history has filled.
     node.stop().await;

@@ -75,7 +75,7 @@ fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
     let (history, _disk) = filled(&dir, &mut world);
     let (store, allowed) = (history.0.store().unwrap(), Arc::new(Mutex::new(7 << 20)));
     let seen = allowed.clone();
-    history.yield_to_writes(move |spare: u64| spare.saturating_sub(*seen.lock()));
+    history.yield_to_writes(move |spare, _| Some(spare.saturating_sub(*seen.lock())));
     history.0.free_space();
     assert!((4 << 20..=7 << 20).contains(&store.segments.size()));
     assert_answers(&world, &history, &mut Xorshift::new(1));
