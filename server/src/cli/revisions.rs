@@ -20,6 +20,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be
 /// above that of every later restore.
 const AHEAD_MS: u64 = 20 * 365 * DAY_MS;
+/// The report mentions numbers that are this far ahead of the clock.
+const NOTABLE_LEAD_MS: u64 = 10_000;
 /// Least distance to the revision of a backup of etcd, which may have been written to afterwards.
 const SKIPPED_ETCD_REVISIONS: u64 = 1_000_000;
 
@@ -51,9 +53,16 @@ pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>,
 
 /// Returns a line for the report.
 pub(super) fn describe(first: Option<u64>) -> String {
-    first.map_or_else(String::new, |revision| {
-        format!("revisions continue at {revision}; held locks have new sessions and tokens\n")
-    })
+    let Some(revision) = first else {
+        return String::new();
+    };
+    let mut text =
+        format!("revisions continue at {revision}; held locks have new sessions and tokens\n");
+    if revision > number_at(clock::wall_ms() + NOTABLE_LEAD_MS) {
+        text += "these numbers are ahead of the clock, as the saved ones were. If you restore another \
+                 backup of that cluster later, its fencing tokens can be lower\n";
+    }
+    text
 }
 
 fn at(now_ms: u64, written_ms: u64, last_used: u64) -> Result<u64, String> {
