@@ -50,7 +50,11 @@ async fn files_that_git_ignores_are_left_out_and_named() {
     }
     assert_folder(&cluster, "app/", "value", &[("a", "1"), ("kept.key", "1")]).await;
     conclave(&cluster, "diff app --source d", 0).await;
-    conclave(&cluster, "apply d/tls tls", 0).await;
+    let nothing_left = conclave(&cluster, "apply d/tls tls", 65).await;
+    assert!(
+        nothing_left.stderr.contains("git ignores all"),
+        "{nothing_left:?}"
+    );
     assert_folder(&cluster, "tls/", "value", &[]).await;
 }
 

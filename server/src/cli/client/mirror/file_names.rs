@@ -78,6 +78,9 @@ pub(super) fn parents(name: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 pub(super) fn describe_unusable(name: &[u8], reason: &str) -> String {
+    if name.is_empty() {
+        return format!("the key with the folder's own name ({reason})");
+    }
     let name = escape_controls(&key_name::shown(name));
     format!("`{name:.200}` ({reason})")
 }

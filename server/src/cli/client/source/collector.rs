@@ -95,7 +95,7 @@ impl<'a> KeyCollector<'a> {
     pub(super) fn ignore(&mut self, name: &[u8], path: &Path) {
         if let Some(key) = self.key_of(name) {
             let name = key_name::shown(name);
-            self.warn(|| format!("`{name}` is left out, because git ignores it"));
+            self.warn(|| format!("`{name}` is left out, because git ignores it; to store it, apply a copy outside the checkout"));
             self.ignored.push((key, path.to_owned()));
         }
     }

@@ -157,6 +157,10 @@ pub(super) fn read(
     for warning in warnings {
         say(&format!("warning: {}", about(path, &warning)));
     }
+    if keys.is_empty() && !keys.ignored.is_empty() {
+        let problem = "git ignores all of its files; apply a copy outside the checkout";
+        return Err(invalid(path, problem));
+    }
     Ok(keys)
 }
 
