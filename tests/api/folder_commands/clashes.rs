@@ -101,10 +101,19 @@ async fn skipped_keys_and_equal_values_are_no_clash() {
         shell.overtaken("apply one.env p --prune", other, 0).await;
         shell.overtaken(&rollback, other, 0).await;
     }
-    shell.put("p/b?ttl=1h", "0").await;
+    shell.put("p/c?ttl=1h", "0").await;
     shell
-        .overtaken("apply one.env p --prune", "del p/b", 0)
+        .overtaken("apply one.env p --prune", "del p/c", 0)
         .await;
+}
+
+#[tokio::test]
+async fn an_equal_key_that_gets_a_ttl_fails_a_pruning_apply() {
+    let shell = with_sources().await;
+    let exit = shell
+        .overtaken("apply one.env p --prune", "put p/b 0 --ttl 1h", 1)
+        .await;
+    assert!(exit.stderr.contains("changed `p/b`"), "{exit:?}");
 }
 
 #[tokio::test]

@@ -125,6 +125,31 @@ async fn keys_and_folders_are_copied_and_moved() {
 }
 
 #[tokio::test]
+async fn a_permanent_key_that_meets_an_expiring_one_fails_the_command() {
+    let shell = FolderShell::start(&[]).await;
+    let lease = grant(&shell.cluster[0], HOUR_MS).await;
+    shell.file("s.env", "new=1\npool=1");
+    shell.run("apply s.env a", 0).await;
+    shell.put("b/new", "1").await;
+    for (lifetime, value) in [("ttl=1h", "1"), (&format!("lease={lease}"), "2")] {
+        shell.put(&format!("b/pool?{lifetime}"), value).await;
+        for line in [
+            "apply s.env b",
+            "apply s.env b --prune --dry-run",
+            "cp -r a b",
+            "mv -rf a b",
+        ] {
+            shell.refuses(line, 1, "`b/pool` has a TTL").await;
+        }
+        shell.run("diff b --source s.env", 1).await;
+    }
+    let copied = shell.run("cp -r b a", 0).await;
+    assert!(copied.stdout.contains("skipped\tb/pool"), "{copied:?}");
+    shell.run("del b/pool", 0).await;
+    shell.run("apply s.env b", 0).await;
+}
+
+#[tokio::test]
 async fn slips_are_refused_with_their_cause() {
     let shell = FolderShell::start(&[]).await;
     shell.put("a/x", "1").await;

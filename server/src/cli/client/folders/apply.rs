@@ -16,8 +16,9 @@ use crate::cli::client::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
-All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
-skipped. One transaction holds 10,000 keys or 8 MiB.
+All changes are one revision. Equal keys are not written. Keys with a TTL or a lease are skipped,
+but the command fails if the source has a permanent key of that name.
+One transaction holds 10,000 keys or 8 MiB.
 With --prune, the command fails if another client's change leaves the folder unlike the source.
 A directory is refused if one of its changed JSON, YAML or TOML files does not parse, or if
 a changed file has a merge conflict.
@@ -27,7 +28,7 @@ Examples:
   conclave apply ./nginx config/nginx --prune --dry-run
   conclave apply settings.toml config/app
 
-Exit codes: 0 done, 1 the check has failed, a key has just changed or a lock is lost,
+Exit codes: 0 done, 1 the check has failed, a key expires or has just changed, or a lock is lost,
 64 invalid command line, 65 invalid source or --parts is needed, 66 no such file,
 69 no node or no leader (nothing was changed), 74 no space,
 75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
@@ -113,6 +114,7 @@ async fn apply(
     };
     let work = Box::pin(async {
         let plan = Plan::between(current, wanted, flags.prune);
+        validation::refuse_expiring(&plan)?;
         if let Some(directory) = &directory {
             validation::check_syntax(&plan, folder, directory)?;
         }

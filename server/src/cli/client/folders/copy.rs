@@ -8,13 +8,14 @@ use super::known_id::{IdVerdict, MAX_TRACED_KEYS, changed_by, had_value};
 use super::plan_flags::PlanFlags;
 use super::reading::{read_folder_at, read_key};
 use super::report::PlanReport;
-use super::{folder_name, read_folder, refuse_reserved, writing};
+use super::{folder_name, read_folder, refuse_reserved, validation, writing};
 use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Values keep their types. A key with a TTL or a lease is refused.
-With -r, such keys are skipped, SOURCE/a becomes TARGET/a, and the other keys of TARGET stay.
+With -r, such keys of SOURCE are skipped, SOURCE/a becomes TARGET/a, and the other keys of
+TARGET stay.
 
 Examples:
   conclave cp staging/color prod/
@@ -194,6 +195,7 @@ async fn copy(flags: &CopyFlags, cluster: &Conclave, moves: bool) -> Result<Plan
     if !flags.recursive {
         refuse_skipping(&plan)?;
     }
+    validation::refuse_expiring(&plan)?;
     if !flags.force {
         refuse_replacing(&plan)?;
     }

@@ -8,6 +8,7 @@ use conclave_shared::plan::{KeySet, PlanAction, is_reserved, join_by_key};
 
 use super::reading::{key_and_value, read_folder_at};
 use super::unified::{DiffPrinter, NamedValue};
+use super::validation::meets_expiring;
 use super::{folder_name, read_folder, refuse_reserved, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::source::{self, SourceFlags};
@@ -111,7 +112,8 @@ async fn compare(flags: &DiffFlags, printer: &mut DiffPrinter) -> Result<(), Too
             printer.print(change, [old.as_ref(), new.as_ref()])?;
         }
         // A check for drift must pass after `apply --prune`, which leaves these keys alone.
-        if flags.source.is_some() && matches!(action, PlanAction::Skip(_)) {
+        let is_skipped = matches!(action, PlanAction::Skip(_));
+        if flags.source.is_some() && is_skipped && !meets_expiring(old_value, new_value) {
             printer.has_differences = differed;
         }
     }

@@ -112,10 +112,12 @@ impl<'a> ExpectedFolder<'a> {
         while let Some(page) = listing.next_page().await? {
             for (key, value) in page.records.into_iter().map(key_and_value) {
                 missing.remove(&key);
-                let differs = self.keys.get(&key).map_or(self.prunes, |digest| {
-                    digest.is_some_and(|it| !is_equal(&it, &ValueDigest::of(&value)))
-                });
-                if differs && !value.is_temporary && !is_reserved(&key) {
+                let differs = match self.keys.get(&key) {
+                    Some(Some(it)) => value.is_temporary || !is_equal(it, &ValueDigest::of(&value)),
+                    Some(None) => false,
+                    None => self.prunes && !value.is_temporary,
+                };
+                if differs && !is_reserved(&key) {
                     differing.insert(key);
                 }
             }

@@ -181,9 +181,7 @@ fn notes(sides: KeySides<'_>) -> Vec<String> {
     let temporary = values.map(|value| value.is_some_and(|it| it.is_temporary));
     if temporary.contains(&true) {
         let [old, new] = temporary.map(|is_temporary| if is_temporary { "yes" } else { "no" });
-        notes.push(format!(
-            "TTL or lease: {old} -> {new} (apply and rollback skip this key)"
-        ));
+        notes.push(format!("TTL or lease: {old} -> {new}"));
     }
     notes
 }

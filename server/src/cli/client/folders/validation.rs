@@ -1,11 +1,12 @@
-//! What `apply` verifies before it writes: the syntax of changed files, and the user's check.
+//! What `apply` verifies before it writes: the lifetimes of its keys, the syntax of changed files,
+//! and the user's check.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
 use conclave_client::Conclave;
-use conclave_shared::plan::{KeySet, Plan, PlanAction, join_by_key};
+use conclave_shared::plan::{KeySet, Plan, PlanAction, PlanValue, join_by_key};
 use conclave_shared::syntax::{self, SyntaxFault, ValueFormat};
 use conclave_shared::text::{TextFault, decode};
 
@@ -21,6 +22,28 @@ use crate::util::text::escape_controls;
 const SHOWN_FILES: usize = 10;
 /// Endings of documents, which may quote a merge conflict.
 const DOCUMENTS: [&str; 7] = ["md", "markdown", "txt", "rst", "adoc", "patch", "diff"];
+
+/// Returns true if a permanent value is wanted where a running program has its key.
+pub(super) fn meets_expiring(current: Option<&PlanValue>, wanted: Option<&PlanValue>) -> bool {
+    current.is_some_and(|it| it.is_temporary) && wanted.is_some_and(|it| !it.is_temporary)
+}
+
+/// Fails if the plan skips a permanent key of its source. That key would be missing after the expiry.
+pub(super) fn refuse_expiring(plan: &Plan) -> Result<(), ToolError> {
+    let entries = plan.entries.iter();
+    let mut met = entries.filter(|it| meets_expiring(it.before.as_ref(), it.after.as_ref()));
+    let Some(key) = met.next().map(|it| key_name::shown(&it.key)) else {
+        return Ok(());
+    };
+    let (subject, pronoun) = match met.count() {
+        0 => (format!("`{key}` has"), "it"),
+        more => (format!("`{key}` and {more} more have"), "them"),
+    };
+    let text = format!(
+        "nothing was changed: {subject} a TTL or a lease, but not in the source; delete {pronoun} with `conclave del`, wait for the expiry, or leave {pronoun} out of the source"
+    );
+    Err(ToolError::new(Status::No, escape_controls(&text)))
+}
 
 /// Fails if a file that the plan writes does not parse. Equal files are not judged, so that a template
 /// that was stored on purpose stops no later change.
