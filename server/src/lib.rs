@@ -56,6 +56,8 @@ pub mod node;
 #[cfg(not(feature = "simulation"))]
 mod outbound;
 pub mod platform;
+#[cfg(not(feature = "simulation"))]
+mod quota_plan;
 pub mod raft;
 #[cfg(not(feature = "simulation"))]
 mod running;

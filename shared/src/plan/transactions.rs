@@ -6,9 +6,6 @@ use base64::prelude::BASE64_STANDARD;
 use super::{PartRoom, Plan, PlanAction, PlanEntry};
 use crate::limits;
 
-/// Room for the brackets of a transaction.
-const FRAME_BYTES: usize = 32;
-
 /// One transaction of a plan.
 #[derive(Debug, Clone, Default)]
 pub struct PlanPart<'a> {
@@ -17,9 +14,12 @@ pub struct PlanPart<'a> {
 }
 
 impl<'a> PlanPart<'a> {
+    /// Room for the brackets of a transaction.
+    pub const FRAME_BYTES: usize = 32;
+
     /// Adds as many [guards](PlanEntry::guards) as fit. `room` is that of an empty transaction.
     pub fn add_guards(&mut self, guards: &'a [PlanEntry], mut room: PartRoom) {
-        room.bytes = room.bytes.saturating_sub(FRAME_BYTES);
+        room.bytes = room.bytes.saturating_sub(Self::FRAME_BYTES);
         let mut fits = |entry: &&PlanEntry| room.take(1, entry.json_bytes());
         if !guards.is_empty() && self.entries.iter().all(&mut fits) {
             self.entries.extend(guards.iter().take_while(fits));
@@ -44,16 +44,20 @@ impl<'a> PlanPart<'a> {
 }
 
 impl Plan {
+    /// Returns the entries that must share a transaction, and the size of their JSON.
+    pub fn writes(&self) -> impl Iterator<Item = (&[PlanEntry], usize)> {
+        let groups = self.entries.chunk_by(|_, next| next.ends_move);
+        groups
+            .filter(|group| !matches!(group[0].action, PlanAction::Skip(_)))
+            .map(|group| (group, group.iter().map(PlanEntry::json_bytes).sum()))
+    }
+
     /// Divides the plan into transactions. An empty plan has one empty part, which records a request id.
     #[must_use]
     pub fn parts(&self, mut empty_room: PartRoom) -> Vec<PlanPart<'_>> {
-        empty_room.bytes = empty_room.bytes.saturating_sub(FRAME_BYTES);
+        empty_room.bytes = empty_room.bytes.saturating_sub(PlanPart::FRAME_BYTES);
         let (mut parts, mut part, mut room) = (Vec::new(), PlanPart::default(), empty_room);
-        for group in self.entries.chunk_by(|_, next| next.ends_move) {
-            if matches!(group[0].action, PlanAction::Skip(_)) {
-                continue;
-            }
-            let bytes = group.iter().map(PlanEntry::json_bytes).sum();
+        for (group, bytes) in self.writes() {
             if !room.take(group.len(), bytes) && !part.entries.is_empty() {
                 parts.push(std::mem::take(&mut part));
                 room = empty_room;

@@ -5,6 +5,7 @@ mod comparing;
 mod ids;
 mod names;
 mod parts;
+mod quotas;
 mod secrets;
 mod writing;
 

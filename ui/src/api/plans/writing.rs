@@ -16,7 +16,7 @@ impl PlanRun {
     /// Returns false if the user has stopped the action before the step's end.
     pub(super) async fn write(self, step: &PlanStep) -> Result<bool, ApiError> {
         match step {
-            PlanStep::Rollback { scope, seen, parts } => self.roll_back(scope, *seen, *parts).await,
+            PlanStep::Rollback { scope, seen, keys } => self.roll_back(scope, *seen, *keys).await,
             PlanStep::Transaction { .. } if self.is_stopping() => Ok(false),
             PlanStep::Transaction { body, counts, .. } => {
                 let reply = send(post("/api/txn", body)).await?;
@@ -35,11 +35,12 @@ impl PlanRun {
         self,
         scope: &RollbackScope,
         seen: u64,
-        parts: u64,
+        mut keys: u64,
     ) -> Result<bool, ApiError> {
         let mut cursor = None;
-        // The node refuses a plan that has grown since `seen`, so it never needs more parts.
-        for _ in 0..parts {
+        // The node refuses a plan that has grown since `seen`, so it never has more keys.
+        // The number of its parts can change with the use of a quota.
+        while keys > 0 {
             if self.is_stopping() {
                 return Ok(false);
             }
@@ -60,6 +61,7 @@ impl PlanRun {
                 break;
             }
             self.progress.write().record(reply.revision, reply.counts());
+            keys = keys.saturating_sub(reply.counts().total());
             cursor = reply.next;
         }
         Ok(true)

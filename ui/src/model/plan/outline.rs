@@ -74,7 +74,8 @@ pub enum PlanStep {
     Rollback {
         scope: RollbackScope,
         seen: u64,
-        parts: u64,
+        /// The number of keys to write.
+        keys: u64,
     },
 }
 
@@ -114,6 +115,7 @@ impl PlanOutline {
             dry_run.to.unwrap_or(0),
             dry_run.parts,
         );
+        let keys = dry_run.counts().total();
         self.counts.include(dry_run.counts());
         self.parts += parts;
         self.skipped += dry_run.skipped;
@@ -124,7 +126,7 @@ impl PlanOutline {
                 .push(ChangedKey::between(id, key.change, seen, to));
         }
         if parts > 0 {
-            self.steps.push(PlanStep::Rollback { scope, seen, parts });
+            self.steps.push(PlanStep::Rollback { scope, seen, keys });
         }
     }
 

@@ -24,6 +24,7 @@ use crate::cli::tool::{Status, ToolError};
 
 pub(super) use conclave_shared::plan::source::folder_name;
 pub(super) use reading::{read_folder, read_folders};
+pub(super) use writing::part_room;
 
 pub(super) fn warn_of_empty(folder: &str) {
     super::say(&format!(

@@ -2,14 +2,16 @@
 
 use conclave_client::{Conclave, Error};
 use conclave_shared::limits;
-use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart};
+use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart, PlanValue};
 use serde::Deserialize;
 
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts, planned_key};
+use crate::cli::client::connection::GuardFlags;
 use crate::cli::client::key_name;
 use crate::cli::client::terminal::progress;
 use crate::cli::tool::{Status, ToolError};
+use crate::quota_plan::QuotaPlan;
 
 /// Enough for the condition on one lock, even if JSON escapes every byte of its name.
 const LOCK_CONDITION_BYTES: usize = 8 * limits::LOCK_NAME_BYTES;
@@ -24,8 +26,11 @@ pub(super) async fn carry_out(
     folders: &[&str],
 ) -> Result<PlanReport, ToolError> {
     let mut report = describe(plan)?;
-    let room = room(flags);
+    let room = part_room(&flags.write.guard);
     let mut parts = plan.parts(room);
+    if flags.parts && parts.len() > 1 {
+        parts = (fit_quotas(cluster, plan, room, folders).await?).unwrap_or(parts);
+    }
     report.parts = parts.len() as u64;
     flags.check_size(&report)?;
     if flags.dry_run {
@@ -65,6 +70,38 @@ pub(super) async fn carry_out(
     Ok(report)
 }
 
+/// Fails if the plan exceeds a quota. Returns parts that pass, or `None` if any parts do.
+async fn fit_quotas<'a>(
+    cluster: &Conclave,
+    plan: &'a Plan,
+    mut room: PartRoom,
+    folders: &[&str],
+) -> Result<Option<Vec<PlanPart<'a>>>, ToolError> {
+    let mut quotas = Vec::new();
+    for folder in folders {
+        // Whoever may list a folder also gets the quotas around it.
+        quotas.extend(cluster.quotas(folder).await?);
+    }
+    let (mut sized, mut writes) = (QuotaPlan::new(quotas), Vec::new());
+    let value = |side: &'a Option<PlanValue>| side.as_ref().map(|it| &it.bytes[..]);
+    for (entries, bytes) in plan.writes() {
+        let change = |it: &'a PlanEntry| (&it.key[..], value(&it.before), value(&it.after));
+        sized.add(&Vec::from_iter(entries.iter().map(change)), bytes);
+        writes.push(entries);
+    }
+    if !sized.grows() {
+        return Ok(None);
+    }
+    room.bytes = room.bytes.saturating_sub(PlanPart::FRAME_BYTES);
+    let parts = sized
+        .parts(room, usize::MAX)
+        .map_err(|excess| ToolError::new(Status::Disk, format!("nothing was changed: {excess}")))?;
+    let part = |indexes: Vec<usize>| PlanPart {
+        entries: indexes.into_iter().flat_map(|at| writes[at]).collect(),
+    };
+    Ok(Some(parts.into_iter().map(part).collect()))
+}
+
 fn describe(plan: &Plan) -> Result<PlanReport, ToolError> {
     let mut report = PlanReport {
         summary: plan.summary(key_name::shown),
@@ -89,9 +126,9 @@ fn describe(plan: &Plan) -> Result<PlanReport, ToolError> {
 }
 
 /// Returns the room of one transaction, less the conditions that the client adds for outer locks.
-fn room(flags: &PlanFlags) -> PartRoom {
+pub(in crate::cli::client) fn part_room(guard: &GuardFlags) -> PartRoom {
     let mut room = PartRoom::EMPTY;
-    let outer_locks = flags.write.guard.all().len().saturating_sub(1);
+    let outer_locks = guard.all().len().saturating_sub(1);
     room.operations = room.operations.saturating_sub(outer_locks);
     room.bytes = room
         .bytes
@@ -106,9 +143,13 @@ async fn try_parts(
     parts: &[PlanPart<'_>],
 ) -> Result<u64, ToolError> {
     let (bar, mut revision) = (progress(parts.iter().map(writes).sum()), 0);
-    for part in parts {
-        let tried = cluster.transaction(part.json()).dry_run().send().await;
-        revision = tried.map_err(|error| refusal(flags, error, part))?.revision;
+    for (at, part) in parts.iter().enumerate() {
+        match cluster.transaction(part.json()).dry_run().send().await {
+            Ok(tried) => revision = tried.revision,
+            // The trial of a later part lacks the space that earlier parts free.
+            Err(error) if at > 0 && error.code() == Some("quota_exceeded") => {}
+            Err(error) => return Err(refusal(flags, error, part)),
+        }
         bar.inc(writes(part));
     }
     Ok(revision)

@@ -2,12 +2,13 @@
 //! and then sends them in transactions.
 
 mod formats;
+mod quotas;
 mod transactions;
 mod unchanged;
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Seek as _, Write as _};
+use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
 use std::iter;
 use std::path::PathBuf;
 
@@ -22,8 +23,10 @@ use conclave_shared::plan::export::{ExportFormat, ImportedKey};
 use conclave_shared::plan::source::is_content_type;
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::quotas::LineSpan;
 use self::transactions::{ImportTransactions, json_of};
 use super::connection::{ClusterFlags, GuardFlags};
+use super::folders::part_room;
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
 use super::{CommandResult, key_name, say};
@@ -88,7 +91,7 @@ pub(in crate::cli) struct ImportFlags {
     /// Do not write the keys that already have this value and type, and no TTL or lease.
     #[arg(long)]
     skip_unchanged: bool,
-    /// Only check the input, and the token's permissions.
+    /// Only check the input, the token's permissions and the quotas.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -236,6 +239,20 @@ fn transactions(
     Ok(lists.take_while(|list| !list.as_ref().is_ok_and(Vec::is_empty)))
 }
 
+fn read_lines(mut file: &File, lines: Vec<LineSpan>) -> Result<Vec<String>, ToolError> {
+    let read = |(offset, length): LineSpan| {
+        file.seek(SeekFrom::Start(offset))?;
+        io::read_to_string(file.take(length as u64))
+    };
+    let operations: io::Result<_> = lines.into_iter().map(read).collect();
+    operations.map_err(|error| no_space(&error))
+}
+
+fn nothing_imported(error: impl Into<ToolError>) -> ToolError {
+    let failure = error.into();
+    ToolError::new(failure.status, format!("nothing was imported: {failure}"))
+}
+
 /// Fails if the token may not write every key. The import would stop halfway otherwise.
 async fn check_permissions(
     flags: &ImportFlags,
@@ -247,17 +264,17 @@ async fn check_permissions(
         let Err(error) = transaction.dry_run().send().await else {
             continue;
         };
+        // The quotas are judged for the whole import.
+        if error.code() == Some("quota_exceeded") {
+            continue;
+        }
         if flags.dry_run && error.kind() != ErrorKind::Denied {
             say(&format!(
                 "warning: the token's permissions were not checked: {error}"
             ));
             break;
         }
-        let failure = ToolError::from(error);
-        return Err(ToolError::new(
-            failure.status,
-            format!("nothing was imported: {failure}"),
-        ));
+        return Err(nothing_imported(error));
     }
     Ok(())
 }
@@ -282,9 +299,23 @@ pub(super) async fn run(flags: ImportFlags) -> CommandResult {
     if flags.connection.credentials.token.is_some() {
         check_permissions(&flags, &cluster, &file).await?;
     }
+    let quotas = match quotas::read(&cluster, keys).await {
+        // A dry run also checks an input before its cluster exists.
+        Err(error) if flags.dry_run => {
+            say(&format!("warning: the quotas were not checked: {error}"));
+            Vec::new()
+        }
+        quotas => quotas.map_err(nothing_imported)?,
+    };
+    let fitted = quotas::fit(&cluster, quotas, (&file, part_room(&flags.guard)));
+    let parts = Box::pin(fitted).await.map_err(nothing_imported)?;
     if !flags.dry_run {
+        let lists: Box<dyn Iterator<Item = _> + Send> = match parts {
+            Some(parts) => Box::new(parts.into_iter().map(|lines| read_lines(&file, lines))),
+            None => Box::new(transactions(&file)?),
+        };
         let (bar, mut done) = (progress(keys), 0);
-        for operations in transactions(&file)? {
+        for operations in lists {
             let operations = operations?;
             let count = operations.len() as u64;
             write(&flags, &cluster, operations).await.map_err(|error| {

@@ -5,14 +5,30 @@ use serde_json::{Value, json};
 
 /// Returns the puts without those that the cluster already has.
 pub(super) async fn leave_out(cluster: &Conclave, puts: &[String]) -> Result<Vec<String>> {
-    let (mut parts, mut changes) = (vec![puts], Vec::new());
+    let mut changes = Vec::new();
+    with_stored(cluster, puts, |line, put, record| {
+        if !is_same(put, record) {
+            changes.push(line.to_owned());
+        }
+    })
+    .await?;
+    Ok(changes)
+}
+
+/// Passes each put to `visit`, as text and parsed, with the record that it replaces or else null.
+pub(super) async fn with_stored(
+    cluster: &Conclave,
+    puts: &[String],
+    mut visit: impl FnMut(&str, &Value, &Value),
+) -> Result<()> {
+    let mut parts = vec![puts];
     while let Some(part) = parts.pop() {
         let parse = |put: &String| serde_json::from_str(put).unwrap_or_default();
         let parsed: Vec<Value> = part.iter().map(parse).collect();
         let Some(stored) = read(cluster, &parsed).await? else {
             // A single value of that size differs from any that can be imported.
             if part.len() == 1 {
-                changes.extend_from_slice(part);
+                visit(&part[0], &parsed[0], &Value::Null);
             } else {
                 let (first, second) = part.split_at(part.len() / 2);
                 parts.extend([second, first]);
@@ -20,12 +36,10 @@ pub(super) async fn leave_out(cluster: &Conclave, puts: &[String]) -> Result<Vec
             continue;
         };
         for (at, put) in parsed.iter().enumerate() {
-            if !is_same(put, &stored["results"][at]["record"]) {
-                changes.push(part[at].clone());
-            }
+            visit(&part[at], put, &stored["results"][at]["record"]);
         }
     }
-    Ok(changes)
+    Ok(())
 }
 
 /// Reads the keys of the puts. Returns `None` if their values are too large for one response.

@@ -7,6 +7,7 @@ mod points;
 mod rollback;
 mod rollback_check;
 mod rollback_input;
+mod rollback_quotas;
 mod rollback_rule;
 mod usage;
 

@@ -10,6 +10,7 @@ use conclave_shared::plan::{self, Difference, PartRoom, PlanAction};
 use conclave_shared::{ErrorCode, limits};
 
 use super::rollback_input::{RollbackInput, RollbackTarget};
+use super::rollback_quotas::RollbackSizes;
 use super::rollback_rule::{MaybeRecord, RollbackRule, difference, expires, revision_of};
 use super::{off_connection, points};
 use crate::events::RingEntry;
@@ -59,6 +60,10 @@ pub(super) struct RollbackPlan {
     skipped_in_part: u64,
     conflicts: Vec<String>,
     conflict_count: usize,
+    /// All writes, if the plan may have several parts and a quota may refuse one.
+    pub(super) sizes: Option<RollbackSizes>,
+    /// The only keys to write, if the quotas have chosen the first part.
+    chosen: Option<BTreeSet<Key>>,
 }
 
 impl RollbackPlan {
@@ -81,6 +86,8 @@ impl RollbackPlan {
             skipped_in_part: 0,
             conflicts: Vec::new(),
             conflict_count: 0,
+            sizes: None,
+            chosen: None,
         }
     }
 
@@ -106,9 +113,16 @@ impl RollbackPlan {
         node: &DataReader,
         view: Arc<StateView>,
         input: &RollbackInput,
+        chosen: Option<BTreeSet<Key>>,
     ) -> Result<Self, Failure> {
         let (mut room, now) = (PartRoom::EMPTY, view.state.revision());
         let log_time_ms = view.state.log_time_ms();
+        let sizes = RollbackSizes::of(&view.state, input).filter(|_| chosen.is_none());
+        let empty = |room| Self {
+            sizes,
+            chosen,
+            ..Self::empty(input, room, log_time_ms)
+        };
         let (mut plan, to, unchanged_since) = match &input.target {
             RollbackTarget::Prefix { prefix, to } => {
                 let to = points::resolve(node, &view, *to).await?;
@@ -125,7 +139,7 @@ impl RollbackPlan {
                     max_keys: room.keys + 1,
                 };
                 (
-                    Self::empty(input, room, log_time_ms)
+                    empty(room)
                         .with_prefix(node, view, query, input.after.is_empty())
                         .await?,
                     to,
@@ -137,7 +151,7 @@ impl RollbackPlan {
                 room.keys = room.operations;
                 let entry = permitted_changes(edge, node, revision, now).await?;
                 (
-                    Self::empty(input, room, log_time_ms)
+                    empty(room)
                         .with_revision(node, view, entry, input.after.clone())
                         .await?,
                     revision - 1,
@@ -160,7 +174,18 @@ impl RollbackPlan {
     fn with_cursor(mut self) -> Self {
         let last = self.transaction.then.last().and_then(TxnOp::key);
         if let Some(last) = last.filter(|_| self.is_in_parts && !self.result.dry_run) {
-            self.result.next = Some(BASE64_URL_SAFE_NO_PAD.encode(last));
+            // A part that the quotas have chosen leaves earlier keys unwritten, so it has no cursor.
+            // Its writes are put out of order, which tells a retry the same.
+            let is_chosen = self.chosen.is_some() && self.transaction.then.len() > 1;
+            let is_in_order = !is_chosen && self.transaction.then.is_sorted_by_key(TxnOp::key);
+            self.result.next = is_in_order.then(|| BASE64_URL_SAFE_NO_PAD.encode(last));
+            if is_chosen {
+                let (conditions, keys) = (&mut self.transaction.conditions, &mut self.result.keys);
+                let first = conditions.len() - keys.len();
+                conditions.swap(first, first + 1);
+                keys.swap(0, 1);
+                self.transaction.then.swap(0, 1);
+            }
             self.result.summary.skipped = self.skipped_in_part;
             self.result
                 .summary
@@ -178,7 +203,8 @@ impl RollbackPlan {
         is_first_part: bool,
     ) -> Result<Self, Failure> {
         // The first part must not begin a plan that has changed further on.
-        let checks_all = is_first_part && query.seen.is_some_and(|seen| seen < query.from);
+        let has_changed = is_first_part && query.seen.is_some_and(|seen| seen < query.from);
+        let checks_all = has_changed || self.sizes.is_some();
         loop {
             let page = node.compare(view.clone(), query.clone()).await?;
             let has_ttls = || page.keys.iter().any(|it| expires(it.to.as_ref()));
@@ -287,7 +313,7 @@ impl RollbackPlan {
         current: MaybeRecord<'_>,
         wanted: MaybeRecord<'_>,
     ) {
-        if self.is_closed {
+        if self.chosen.as_ref().is_some_and(|it| !it.contains(key)) {
             return;
         }
         if let PlanAction::Write(change) = action {
@@ -295,6 +321,12 @@ impl RollbackPlan {
             // The name stands in the condition too.
             let bytes =
                 2 * key.len() + wanted.map_or(0, |it| it.value.len() + it.content_type().len());
+            if let Some(sizes) = &mut self.sizes {
+                sizes.add(key, [current, wanted], bytes);
+            }
+            if self.is_closed {
+                return;
+            }
             self.result.parts = self.result.parts.max(1);
             if !self.room.take(1, bytes) {
                 if self.is_in_parts && !self.result.dry_run {
@@ -311,7 +343,9 @@ impl RollbackPlan {
                 self.add_write(key.clone(), change, revision_of(current), wanted);
             }
         }
-        self.result.summary.count(action, || key.to_string());
+        if !self.is_closed {
+            self.result.summary.count(action, || key.to_string());
+        }
     }
 
     fn add_write(

@@ -12,6 +12,7 @@ use super::planning::{RollbackPlan, conflict, permitted_changes};
 use super::points;
 use super::rollback_check::find_clash;
 use super::rollback_input::{RollbackInput, RollbackTarget};
+use super::rollback_quotas::plan_within_quotas;
 use crate::gateway::{DataReader, Need, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::render;
@@ -138,7 +139,7 @@ impl RollbackCall {
             RollbackTarget::Prefix { .. } => (Some(edge.budget().page_turn().await?), None),
             RollbackTarget::Revision(_) => (None, Some(reserve_revision(edge.budget()).await?)),
         };
-        let plan = RollbackPlan::make(edge, node, view.value.clone(), input).await?;
+        let plan = Box::pin(plan_within_quotas(edge, node, &view.value, input)).await?;
         refuse_emptying(node, view.value, input, &plan.result).await?;
         if plan.result.parts > 1 && !input.is_dry_run {
             return Err(too_large(&plan));
