@@ -6,6 +6,7 @@
 
 use std::io;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use super::index::Index;
 use super::page::{self, PageRecord};
@@ -20,6 +21,10 @@ pub use crate::util::disk_room::DiskRoom;
 /// to delay the next write.
 const MAX_DROPPED_PAGES: usize = 4_096;
 const MAX_REMOVED_ENTRIES: usize = 1_024;
+/// A large revision waits 3 s for the space of deleted segments. After 5 s, waiting writes would disable
+/// the history.
+const FREEING_CHECKS: usize = 60;
+const FREEING_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// When the history must be trimmed or indexed again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,8 +153,14 @@ impl HistoryInner {
         }
         self.note_oldest_time(store, writer)?;
 
-        // The deletion may have freed nothing.
-        Ok(needed_of(0, incoming).is_some())
+        // A file that is still open, or a file system with snapshots, gives its space back late or never.
+        for _ in 0..FREEING_CHECKS {
+            if needed_of(0, incoming).is_some() {
+                return Ok(true);
+            }
+            std::thread::sleep(FREEING_CHECK_INTERVAL);
+        }
+        Ok(false)
     }
 
     /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.

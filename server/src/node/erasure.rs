@@ -113,7 +113,7 @@ impl Node {
     fn note_obstacle(&self, text: &str) {
         let before = self.0.erasure.lock().obstacle.replace(text.to_owned());
         if before.as_deref() != Some(text) {
-            tracing::warn!("this node's files still have erased values: {text}");
+            tracing::warn!("this node's files may still have erased values: {text}");
         }
     }
 

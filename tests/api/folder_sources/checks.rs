@@ -109,7 +109,6 @@ async fn a_check_gets_the_whole_folder_in_a_private_directory_and_can_stop_the_w
     for put in ["app/kept 1", "app/live 1 --ttl 1h", "app/../../out 1"] {
         conclave(&cluster, &format!("put {put}"), 0).await;
     }
-    save(&cluster, "d/live", "2");
     save(&cluster, "d/sub/a", "bad");
     let refused = conclave(&cluster, "apply d app --check ./check", 1).await;
     refused.assert_refused(&["nothing was changed", "./check", "exit code 1"]);

@@ -79,6 +79,18 @@ fn flip_a_bit(file: &Path) {
     fs::write(file, bytes).expect("a writable file");
 }
 
+async fn assert_route_sends(node: &TestNode, stream: &[u8]) {
+    for (query, agent) in [
+        ("?level=stale", "curl/8.5.0"),
+        ("?level=stale", "conclave/0.10.0"),
+        ("", "conclave/0.9.0"),
+    ] {
+        let request = Request::get(&format!("/api/cluster/snapshot{query}"));
+        let download = node.send(&request.header("User-Agent", agent)).await;
+        assert!(download.body == stream, "{agent} got another backup");
+    }
+}
+
 #[tokio::test]
 async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
     let mut cluster = filled().await;
@@ -91,15 +103,7 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
     // A stream that ends after its first part is no backup either.
     assert!(stream == fs::read(folder.join("live")).unwrap());
     assert!(!folder.join("live.multi").exists());
-    for (query, agent) in [
-        ("?level=stale", "curl/8.5.0"),
-        ("?level=stale", "conclave/0.10.0"),
-        ("", "conclave/0.9.0"),
-    ] {
-        let request = Request::get(&format!("/api/cluster/snapshot{query}"));
-        let download = cluster[0].send(&request.header("User-Agent", agent)).await;
-        assert!(download.body == stream, "{agent} got another backup");
-    }
+    assert_route_sends(&cluster[0], &stream).await;
     download_pair(&cluster, "pair").await;
     let snapshot = fs::read(folder.join("pair")).unwrap();
     fs::write(

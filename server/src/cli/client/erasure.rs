@@ -151,6 +151,12 @@ fn report(view: &ClusterStatus, floor: u64) -> Vec<String> {
     };
     lines.push(summary.to_owned());
     for member in members() {
+        if (member.status.as_ref()).is_some_and(|it| it.version.starts_with("0.9.")) {
+            lines.push(format!(
+                "{} runs 0.9.0, and keeps deleted and replaced multi-master values until you upgrade it.",
+                member.address.node
+            ));
+        }
         if let Some(erasure) = erasure_of(member).filter(|it| !it.set_aside.is_empty()) {
             lines.push(format!(
                 "{} has folders that a repair has set aside: {}. Delete each with `conclave reset --data-dir DIR --delete left-N`.",

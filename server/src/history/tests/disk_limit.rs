@@ -100,6 +100,17 @@ fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
 }
 
 #[test]
+fn a_large_revision_waits_for_space_that_is_freed_late() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let (history, _disk) = filled(&dir, &mut world);
+    let answers = Mutex::new([Some(1), None, None, Some(0)].into_iter());
+    history.yield_to_writes(move |_, _| answers.lock().next().expect("no further check"));
+    let (store, mut writer) = (history.0.store().unwrap(), history.0.writer.lock());
+    assert!(history.0.make_room(&store, &mut writer, 1 << 30).unwrap());
+    assert!((1..world.revision / 2).contains(&history.floor()));
+}
+
+#[test]
 fn a_history_that_starts_over_deletes_its_segments_at_once() {
     let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
     let (history, _disk) = filled(&dir, &mut world);
