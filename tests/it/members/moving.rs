@@ -38,10 +38,10 @@ fn other_version(reason: &'static str) -> String {
             if read.is_err() || start == *b"POST" || start == *b"GET " {
                 continue;
             }
-            // The handshake reply: frame length, variant 1 (refusal), and the reason.
+            // The handshake reply: frame length, variant 1 (refusal), the reason, and no cause.
             let length = u8::try_from(reason.len()).expect("a short text");
-            let mut frame = vec![0, 0, 0, length + 2, 1, length];
-            frame.extend(reason.as_bytes());
+            let mut frame = vec![0, 0, 0, length + 3, 1, length];
+            frame.extend(reason.bytes().chain([0]));
             drop(stream.write_all(&frame));
             // Unread input would turn the close into a reset.
             drop(stream.read(&mut [0; 256]));
