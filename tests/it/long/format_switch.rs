@@ -157,6 +157,11 @@ async fn the_switch_survives_a_leader_kill() {
         () = stored => {}
     }
     cluster[upgraded].kill();
+
+    // If the entry is lost, the earlier server must make the switch.
+    let usual = cluster[0].usual_args();
+    cluster[0].set_args(usual);
+    restart(&mut cluster, 0, Some(&earlier)).await;
     settle(&cluster, &pending.writers).await;
     for dead in [pending.replica, upgraded] {
         cluster[dead].start().await;
