@@ -9,7 +9,7 @@ use super::ClaimRequest;
 use crate::node::{Node, ReadOptions, Routing, ServiceError};
 use crate::state::{LockLimit, Outcome, SessionId, StateView};
 
-/// The most limits that a node remembers beside its state.
+/// Maximum number of limits that a node keeps for sessions that it has not applied yet.
 const MAX_REMEMBERED_LIMITS: usize = 10_000;
 
 /// Returns `None` if the log refuses the request: the session has ended, or has another owner.
@@ -56,7 +56,8 @@ impl Node {
         )))
     }
 
-    /// Records the limit of a new session, so that a lagging node can go on serving its own clients.
+    /// Records the limit of a session that this node has not applied yet, so that it can check renewals
+    /// while it lags.
     pub(super) fn remember_limit(&self, outcome: &Outcome, limit: LockLimit) {
         let (Outcome::LockGranted { session, .. } | Outcome::LockQueued { session, .. }) = *outcome
         else {

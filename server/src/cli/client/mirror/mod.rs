@@ -57,7 +57,7 @@ Exit codes: 0 done, 1 an empty, incomplete or rejected folder was not published 
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
-/// Most keys that one message names.
+/// Maximum number of keys that an error message lists.
 const MAX_NAMED_KEYS: usize = 10;
 
 const CHECK_HELP: &str = "Publish new files only if this program succeeds. Its argument is a private directory with all files";
