@@ -378,7 +378,8 @@ fn tests_wait_on_conditions_and_on_nothing_else() {
     for source in sources().iter().filter(|source| {
         // Python has no `wait_for` of the harness, so its checks bring their own.
         let is_python = source.path.extension().is_some_and(|it| it == "py");
-        !is_python && (source.path.starts_with("tests/it") || source.path.starts_with("tests/api"))
+        !is_python
+            && (source.path.starts_with("tests/faults") || source.path.starts_with("tests/quick"))
     }) {
         for (line, text) in (1..).zip(source.text.lines()) {
             if text.contains(sleep) {

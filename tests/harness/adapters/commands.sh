@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Does a job with the commands of the binary CONCLAVE, for the table in `tests/it/clients`: commands.sh JOB NAME ID
-# `tests/it/clients/adapter.rs` describes the output. The command replaces this shell, and runs it again as its child.
+# Does a job with the commands of the binary CONCLAVE, for the table in `tests/faults/clients`: commands.sh JOB NAME ID
+# `tests/faults/clients/adapter.rs` describes the output. The command replaces this shell, and runs it again as its child.
 set -u
 job=$1 name=$2 id=$3
 

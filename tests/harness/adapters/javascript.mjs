@@ -1,6 +1,6 @@
 // @ts-check
-// Does a job with the recipes in the folder RECIPES, for the table in `tests/it/clients`: node javascript.mjs JOB NAME ID
-// `tests/it/clients/adapter.rs` describes the output.
+// Does a job with the recipes in the folder RECIPES, for the table in `tests/faults/clients`: node javascript.mjs JOB NAME ID
+// `tests/faults/clients/adapter.rs` describes the output.
 import { writeSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 

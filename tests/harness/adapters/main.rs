@@ -1,6 +1,6 @@
-//! `conclave-adapter JOB NAME ID`: does a job with the client crate, for the table in `tests/it/clients`.
+//! `conclave-adapter JOB NAME ID`: does a job with the client crate, for the table in `tests/faults/clients`.
 //!
-//! `tests/it/clients/adapter.rs` describes the output. This file also compiles with released
+//! `tests/faults/clients/adapter.rs` describes the output. This file also compiles with released
 //! versions of the crate.
 
 use std::collections::BTreeMap;

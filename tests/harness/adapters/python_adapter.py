@@ -1,6 +1,6 @@
-"""Does a job with the Python client, for the table in `tests/it/clients`: python_adapter.py JOB NAME ID
+"""Does a job with the Python client, for the table in `tests/faults/clients`: python_adapter.py JOB NAME ID
 
-`tests/it/clients/adapter.rs` describes the output.
+`tests/faults/clients/adapter.rs` describes the output.
 """
 
 import logging

@@ -1,4 +1,4 @@
-//! Requests and checks that tests in both `tests/api` and `tests/it` use.
+//! Requests and checks that tests in both `tests/quick` and `tests/faults` use.
 
 pub mod backups;
 pub mod key_history;

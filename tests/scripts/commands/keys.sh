@@ -2,7 +2,7 @@
 # The commands for keys and members: their output, their exit codes, and wrong input.
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
-exports=$(dirname "$0")/../../api/transcripts/import
+exports=$(dirname "$0")/../../quick/transcripts/import
 
 [ "$(conclave -h | wc -l)" -le 45 ] || fail "the short help is too long"
 exits 69 'localhost:11000' conclave put a 1 --timeout 300ms

@@ -3,7 +3,7 @@
 # `setsid` takes the terminal away, if there is one.
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
-etcd_export=$(dirname "$0")/../../api/transcripts/import/etcd.json
+etcd_export=$(dirname "$0")/../../quick/transcripts/import/etcd.json
 node 0; conclave ready --wait 30s
 is_absent() { local code=0; conclave get "$1" >/dev/null 2>&1 || code=$?; [ $code = 1 ]; }
 

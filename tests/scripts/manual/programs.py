@@ -21,7 +21,7 @@ from pages import REPOSITORY, TIMEOUT_S, shell, start_network, wait_for
 BLOCK = re.compile(r"^ *```(?:py|python3?|m?js|javascript|ts|typescript)\b.*\n((?:.*\n)*?) *```", re.MULTILINE)
 PROGRAM_FOLDERS = ("docs/examples", "client/python/examples")
 # These tests run the complete programs.
-PROGRAM_TESTS = ("tests/it/guarantees/recipes/mod.rs", "tests/it/python/check_web_examples.py")
+PROGRAM_TESTS = ("tests/faults/guarantees/recipes/mod.rs", "tests/faults/python/check_web_examples.py")
 CLUSTER = "cluster = __import__('conclave_client').Conclave()\n"
 NODE = ["node", "--no-warnings", "--experimental-eventsource", "--experimental-websocket"]
 

@@ -24,7 +24,7 @@ pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
     run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
     let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
-        .args(["--test", "it", "--", TESTS, "--nocapture"])
+        .args(["--test", "faults", "--", TESTS, "--nocapture"])
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env(xtask::suites::TIER, "full");
     let mut results = 0;

@@ -93,7 +93,14 @@ impl CampaignLine {
                 select_simulation(workspace, &mut command);
                 command.args(["--", "--nocapture", self.test])
             }
-            _ => command.args(["--locked", "--test", "it", "--", "--nocapture", self.test]),
+            _ => command.args([
+                "--locked",
+                "--test",
+                "faults",
+                "--",
+                "--nocapture",
+                self.test,
+            ]),
         };
         if self.name == "distant" {
             command.env("CONCLAVE_TEST_RTT", "20");

@@ -37,7 +37,7 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
     let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
-        .args(["--test", "api", "--test", "it", "--", "--nocapture"])
+        .args(["--test", "quick", "--test", "faults", "--", "--nocapture"])
         .args(TESTS)
         .env(suites::TIER, "long")
         .env("CONCLAVE_BIN", workspace.dev_server())

@@ -122,7 +122,7 @@ fn emulate(workspace: &Workspace, program: &Path) -> Result<()> {
         fs::write(&server, script).context("the script that starts the emulator")?;
         make_executable(&server)?;
     }
-    let mut tests = workspace.cargo(&["test", "--locked", "--test", "api", "--", TRANSCRIPT]);
+    let mut tests = workspace.cargo(&["test", "--locked", "--test", "quick", "--", TRANSCRIPT]);
     tests.env("CONCLAVE_BIN", server);
     run(tests)
 }

@@ -92,7 +92,7 @@ fn check_dashboard(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_kept(workspace).map(|()| Tally::PASS)
 }
 
-/// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `it`.
+/// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `faults`.
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
 fn build(workspace: &Workspace) -> Result<Tally> {
@@ -141,10 +141,10 @@ fn fault_tests(workspace: &Workspace) -> Result<Command> {
     slow_tests(workspace, "faults")
 }
 
-/// Returns the command for `tests/it`, and installs `MinIO` and the packages of Python's web examples.
+/// Returns the command for `tests/faults`, and installs `MinIO` and the packages of Python's web examples.
 pub(crate) fn slow_tests(workspace: &Workspace, profile: &str) -> Result<Command> {
     let mut nextest = tests(workspace, profile)?;
-    nextest.args(["--test", "it"]);
+    nextest.args(["--test", "faults"]);
     // Without venv, the step `scripts` is skipped too, which fails CI.
     if needs::is_there(needs::VENV) {
         let programs =

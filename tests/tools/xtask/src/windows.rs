@@ -37,7 +37,7 @@ pub(crate) fn program(workspace: &Workspace) -> Result<PathBuf> {
     Ok(cross::build(workspace, cargo(workspace, "rustc")?, TARGET)?.with_extension("exe"))
 }
 
-/// Runs `cargo test` as on Windows. Then runs `tests/api`, which has the transcripts, on Linux with
+/// Runs `cargo test` as on Windows. Then runs `tests/quick`, which has the transcripts, on Linux with
 /// the release server.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     needs::with(&[COMPILER, "patchelf", "ip"], || {
@@ -61,7 +61,7 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     })
 }
 
-/// Runs tests of `tests/api` on Linux, with a server for Windows.
+/// Runs tests of `tests/quick` on Linux, with a server for Windows.
 pub(crate) fn api_tests(workspace: &Workspace, program: &Path, filters: &[&str]) -> Result<Tally> {
     let parent = program.with_file_name("parent.exe");
     let mut compiler = workspace.command(COMPILER);
@@ -79,7 +79,7 @@ pub(crate) fn api_tests(workspace: &Workspace, program: &Path, filters: &[&str])
     );
     fs::write(&server, script).context("the script that starts Wine")?;
     make_executable(&server)?;
-    let mut tests = workspace.cargo(&["test", "--locked", "--test", "api", "--"]);
+    let mut tests = workspace.cargo(&["test", "--locked", "--test", "quick", "--"]);
     tests.args(filters).env("CONCLAVE_BIN", server);
     run_beside_wine(workspace, &tests)
 }

@@ -269,8 +269,8 @@ mod tests {
     use super::*;
 
     /// Written by etcdctl 3.4.23 and by Consul 1.7.3.
-    const ETCD: &str = include_str!("../../../../../tests/api/transcripts/import/etcd.json");
-    const CONSUL: &str = include_str!("../../../../../tests/api/transcripts/import/consul.json");
+    const ETCD: &str = include_str!("../../../../../tests/quick/transcripts/import/etcd.json");
+    const CONSUL: &str = include_str!("../../../../../tests/quick/transcripts/import/consul.json");
 
     fn keys(input: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
         let mut keys = Vec::new();

@@ -161,7 +161,7 @@ impl MutationRun {
                 ExitKind::Badly => bail!("`{name}` failed without `{failure}`"),
                 ExitKind::Late => bail!("`{name}` did not fail within {limit:?}"),
                 // Faults of real processes hit the right moment only by chance.
-                ExitKind::Well if matches!(test.suite, Suite::Api | Suite::It) => {}
+                ExitKind::Well if matches!(test.suite, Suite::Quick | Suite::Faults) => {}
                 ExitKind::Well => bail!("`{name}` passed"),
             }
         }

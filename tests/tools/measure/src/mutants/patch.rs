@@ -45,8 +45,8 @@ pub(super) struct TestSelection {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Suite {
-    Api,
-    It,
+    Quick,
+    Faults,
     Simulation,
     Unit,
 }
@@ -55,11 +55,11 @@ impl TestSelection {
     fn parse(text: &str) -> Result<Self> {
         let (suite, arguments) = text.split_once(' ').context("expected `SUITE TEST`")?;
         let suite = match suite {
-            "api" => Suite::Api,
-            "it" => Suite::It,
+            "quick" => Suite::Quick,
+            "faults" => Suite::Faults,
             "simulation" => Suite::Simulation,
             "unit" => Suite::Unit,
-            _ => bail!("the suite `{suite}` is not api, it, simulation or unit"),
+            _ => bail!("the suite `{suite}` is not quick, faults, simulation or unit"),
         };
         let arguments = arguments.to_owned();
         Ok(Self { suite, arguments })
@@ -180,9 +180,9 @@ mod tests {
     fn a_head_that_would_accept_any_failure_is_refused() {
         for (head, reason) in [
             ("Breaks: a", "`Found-by` is missing"),
-            ("Breaks: a\nFound-by: it b", "needs a `Failure`"),
-            ("Breaks: a\nFailure: c\nFound-by: it b", "must follow"),
-            ("Breaks: a\nFound-by: it b\nFails: c", "unknown field"),
+            ("Breaks: a\nFound-by: faults b", "needs a `Failure`"),
+            ("Breaks: a\nFailure: c\nFound-by: faults b", "must follow"),
+            ("Breaks: a\nFound-by: faults b\nFails: c", "unknown field"),
         ] {
             let error =
                 Mutant::parse(Path::new("M01-a.patch"), &format!("{head}\n\n")).unwrap_err();

@@ -98,7 +98,7 @@ impl TreeCopy {
 
     /// Compiles a suite, and the server that it starts.
     pub(super) fn build(&self, suite: Suite) -> Result<()> {
-        if matches!(suite, Suite::Api | Suite::It) {
+        if matches!(suite, Suite::Quick | Suite::Faults) {
             run(self.cargo(&["build", "--locked", "--bin", "conclave"]))?;
         }
         let mut cargo = self.cargo_test(suite);
@@ -112,7 +112,7 @@ impl TreeCopy {
         cargo
             .args(["--", "--nocapture"])
             .args(test.arguments.split(' '));
-        if matches!(test.suite, Suite::Api | Suite::It) {
+        if matches!(test.suite, Suite::Quick | Suite::Faults) {
             cargo.env("CONCLAVE_BIN", self.copy.dev_server());
             suites::draw_seeds(&mut cargo);
         }
@@ -122,8 +122,8 @@ impl TreeCopy {
     fn cargo_test(&self, suite: Suite) -> Command {
         let mut cargo = self.cargo(&["test"]);
         match suite {
-            Suite::Api => _ = cargo.args(["--locked", "--test", "api"]),
-            Suite::It => _ = cargo.args(["--locked", "--test", "it"]),
+            Suite::Quick => _ = cargo.args(["--locked", "--test", "quick"]),
+            Suite::Faults => _ = cargo.args(["--locked", "--test", "faults"]),
             Suite::Simulation => select_simulation(&self.copy, &mut cargo),
             Suite::Unit => {
                 // Optimising the unit tests takes longer than running them.

@@ -1,5 +1,5 @@
 //! Slow tests of the real binary, and tests with faults. Some need root or other programs, and skip
-//! themselves without. To run one topic: `cargo test --test it -- failures::`.
+//! themselves without. To run one topic: `cargo test --test faults -- failures::`.
 //!
 //! The folder decides when a test runs. CI begins with `chaos`, ends with `alone`, and leaves out `long`.
 

@@ -11,12 +11,17 @@ async fn every_worker_of_the_web_examples_sees_a_change_within_a_second() {
         return left_out("cargo xtask test --only faults");
     };
     let cluster = Cluster::builder().secured().start().await;
-    python::run(&interpreter, "it/python/check_web_examples.py", &cluster).await;
+    python::run(
+        &interpreter,
+        "faults/python/check_web_examples.py",
+        &cluster,
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn a_python_waiter_learns_of_its_turn_without_sleeping() {
     let cluster = Cluster::builder().nodes(1).secured().start().await;
-    let script = "it/python/check_handover.py";
+    let script = "faults/python/check_handover.py";
     python::run(Path::new("python3"), script, &cluster).await;
 }

@@ -1,5 +1,5 @@
 //! The calls and long-running jobs of the client crate and the commands, with one node.
-//! `tests/it/clients` has the faults of whole clusters.
+//! `tests/faults/clients` has the faults of whole clusters.
 
 mod bulk;
 mod counters;

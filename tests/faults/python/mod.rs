@@ -6,7 +6,7 @@ use conclave_tests::{Cluster, python};
 
 async fn run(script: &str) {
     let cluster = Cluster::builder().nodes(1).secured().start().await;
-    let script = format!("it/python/{script}");
+    let script = format!("faults/python/{script}");
     python::run(Path::new("python3"), &script, &cluster).await;
 }
 

@@ -1,6 +1,6 @@
 //! Quick tests of the real binary. `cargo test` runs them, so they need neither root nor other
-//! programs. A test that takes more than 5 s belongs in `tests/it`. To run one topic:
-//! `cargo test --test api -- locks::`.
+//! programs. A test that takes more than 5 s belongs in `tests/faults`. To run one topic:
+//! `cargo test --test quick -- locks::`.
 
 #![cfg(target_os = "linux")]
 

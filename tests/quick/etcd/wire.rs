@@ -11,7 +11,10 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/api/transcripts/etcd-wire.txt");
+const GOLDEN: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/quick/transcripts/etcd-wire.txt"
+);
 const PART_WITHIN: Duration = Duration::from_secs(30);
 /// The wait for a part that etcd did not send.
 const SILENCE: Duration = Duration::from_millis(250);

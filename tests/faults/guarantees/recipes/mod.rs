@@ -1,4 +1,4 @@
-//! The examples of `docs/programs.md` run as they are. `tests/it/clients` has their clients under faults.
+//! The examples of `docs/programs.md` run as they are. `tests/faults/clients` has their clients under faults.
 
 mod program;
 

@@ -1,4 +1,4 @@
-//! Tokens that the cluster has recorded. `tests/it/network/cut_off_tokens.rs` has a member that
+//! Tokens that the cluster has recorded. `tests/faults/network/cut_off_tokens.rs` has a member that
 //! hears no leader.
 
 mod commands;

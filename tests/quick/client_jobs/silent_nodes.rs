@@ -1,4 +1,4 @@
-//! Which node gets a request when one is silent, distant or slow. `tests/it/alone` has the times.
+//! Which node gets a request when one is silent, distant or slow. `tests/faults/alone` has the times.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use conclave_tests::{Cluster, Ports, Random, TestNode, run_node, settings, wait_
 use serde_json::Value;
 use tempfile::TempDir;
 
-const CONSENS: &str = include_str!("../../api/transcripts/consens.txt");
+const CONSENS: &str = include_str!("../../quick/transcripts/consens.txt");
 /// Timeout for a write to reach every node.
 const READ_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for forming or rejoining. A wiped node retries its join until the cluster releases its

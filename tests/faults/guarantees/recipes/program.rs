@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 const FOLDERS: [(&str, Option<&str>); 3] = [
     ("docs/examples", None),
     ("client/python/examples", Some("client/python")),
-    ("tests/it/guarantees/recipes", None),
+    ("tests/faults/guarantees/recipes", None),
 ];
 
 /// The environment with which recipes reach a secured cluster.
