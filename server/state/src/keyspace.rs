@@ -34,8 +34,8 @@ pub(super) struct KeySpace {
     /// Keys with a TTL, ordered by deadline in log time.
     deadlines: OrdSet<(u64, Key)>,
     /// Keys under a lease, and their number per lease.
-    leased: OrdSet<(LeaseId, Key)>,
-    leased_counts: OrdMap<LeaseId, usize>,
+    pub(super) leased: OrdSet<(LeaseId, Key)>,
+    pub(super) leased_counts: OrdMap<LeaseId, usize>,
     bytes: u64,
     /// Size of all content types, origins and authors, which a snapshot repeats for each key.
     pub(super) label_bytes: u64,

@@ -141,7 +141,11 @@ fn execute(state: &mut State, index: u64, command: &Command) -> ApplyResult {
     // Avoid spare capacity: most commands make one change, and this vector stays in memory for
     // watchers.
     let mut changes = Vec::with_capacity(1);
+    let quotas_before = cfg!(debug_assertions).then(|| state.quotas().clone());
     let outcome = state.execute(index, command, &mut changes);
+    if let Some(quotas_before) = quotas_before {
+        state.assert_consistent(&command.op, &changes, quotas_before);
+    }
     ApplyResult { outcome, changes }
 }
 

@@ -152,6 +152,11 @@ impl Quotas {
         }
     }
 
+    /// Returns true if each quota has the use of the one at its position in `other`.
+    pub(super) fn has_use_of(&self, other: &Self) -> bool {
+        self.used_bytes == other.used_bytes
+    }
+
     pub(super) const fn hash(&self) -> u64 {
         self.hash
     }

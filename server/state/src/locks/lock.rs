@@ -160,7 +160,7 @@ impl Lock {
     }
 
     /// Returns the lowest limit of any holder.
-    pub(super) fn limit(&self) -> LockLimit {
+    pub(crate) fn limit(&self) -> LockLimit {
         let each = self.holders.iter().map(|holder| holder.claim.limit);
         each.min().unwrap_or(LockLimit(limits::LOCK_HOLDERS))
     }

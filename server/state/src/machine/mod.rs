@@ -1,5 +1,6 @@
 //! The replicated state and what each command does to it.
 
+pub(crate) mod assertions;
 mod batch;
 mod counter;
 mod leases;

@@ -24,16 +24,20 @@ impl State {
     pub fn restore_quota(&mut self, prefix: &str, limit_bytes: u64) {
         let used_bytes = match self.quotas().get(prefix) {
             Some(known) => known.used_bytes,
-            None => self
-                .with_prefix(prefix)
-                .map(|(key, record)| quota_bytes(key, &record.value))
-                .sum(),
+            None => self.quota_bytes_below(prefix),
         };
         self.keys.quotas.insert(Quota {
             prefix: prefix.into(),
             limit_bytes,
             used_bytes,
         });
+    }
+
+    /// Sums up what the keys below a prefix count towards a quota.
+    pub(super) fn quota_bytes_below(&self, prefix: &str) -> u64 {
+        self.with_prefix(prefix)
+            .map(|(key, record)| quota_bytes(key, &record.value))
+            .sum()
     }
 
     /// Takes back all changes of a command whose net change exceeds a quota. Only commands that

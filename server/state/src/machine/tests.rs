@@ -29,6 +29,12 @@ impl State {
         self.advance(command);
         self.execute(index, command, &mut Vec::new())
     }
+
+    /// Corrupts the state: no lease lists its keys any more.
+    #[cfg(debug_assertions)]
+    pub(crate) fn unlist_leased_keys(&mut self) {
+        self.keys.leased.clear();
+    }
 }
 
 fn item(k: &str, value: &str) -> Put {

@@ -1,5 +1,7 @@
 //! The rules of format 6, through the crate's public interface.
 
+#[cfg(debug_assertions)]
+mod assertions;
 mod authors;
 mod counters;
 mod format5;
