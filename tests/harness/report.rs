@@ -1,7 +1,7 @@
 //! Output from passing tests: skip notices and measurements.
 //!
 //! The test runner captures the output of passing tests, so these lines go directly to stdout, each
-//! in a single write. `cargo xtask test` counts the skip notices, and in CI fails on them.
+//! in a single write. `cargo xtask test` counts a test with a notice as skipped, which fails CI.
 
 use std::io::Write;
 
@@ -17,15 +17,10 @@ pub fn skipped(why: &str) {
     }
 }
 
-/// Reports that only `command` runs the test. Unlike a skip, this does not fail CI. The caller should
-/// then return.
-pub fn left_out(command: &str) {
-    line("left out", &format!("{}: runs in `{command}`", test_name()));
-}
-
-/// The test runner names each thread after its test.
+/// `cargo test` names a test's first thread after it. nextest's variable also serves other threads.
 fn test_name() -> String {
-    std::thread::current().name().unwrap_or("a test").to_owned()
+    std::env::var("NEXTEST_TEST_NAME")
+        .unwrap_or_else(|_| std::thread::current().name().unwrap_or("a test").to_owned())
 }
 
 /// Reports a measurement.

@@ -2,14 +2,12 @@
 
 use std::path::Path;
 
-use conclave_tests::report::left_out;
 use conclave_tests::{Cluster, python, settings};
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask test --only faults`"]
 async fn every_worker_of_the_web_examples_sees_a_change_within_a_second() {
-    let Some(interpreter) = settings::web_python() else {
-        return left_out("cargo xtask test --only faults");
-    };
+    let interpreter = settings::web_python().expect("a Python in CONCLAVE_TEST_WEB_PYTHON");
     let cluster = Cluster::builder().secured().start().await;
     python::run(
         &interpreter,

@@ -11,8 +11,8 @@ use conclave_tests::etcd::{
     self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
 };
 use conclave_tests::linearizability::{self, SearchLimits};
-use conclave_tests::report::{left_out, measured};
-use conclave_tests::settings::{is_full, seed};
+use conclave_tests::report::measured;
+use conclave_tests::settings::seed;
 
 use crate::guarantees::etcd::{WATCHED_ANSWERS_A_SECOND, campaign, judge_with_watchers};
 
@@ -20,11 +20,9 @@ use crate::guarantees::etcd::{WATCHED_ANSWERS_A_SECOND, campaign, judge_with_wat
 const ANSWERS_A_SECOND: u64 = 400;
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask etcd`"]
 async fn etcd_is_judged_as_its_documents_say() {
-    let binary = match etcd::binary() {
-        Some(binary) if is_full() => binary,
-        _ => return left_out("cargo xtask etcd"),
-    };
+    let binary = etcd::binary().expect("etcd on PATH, which `cargo xtask etcd` installs");
     let seconds = 60;
     let seed = seed();
     consistent_reads_and_writes_are_linearizable(&binary, seconds, seed).await;

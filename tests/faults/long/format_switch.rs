@@ -11,8 +11,8 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::report::{left_out, measured, skipped};
-use conclave_tests::{Cluster, Writers, settings, wait_closely_for};
+use conclave_tests::report::{measured, skipped};
+use conclave_tests::{Cluster, Writers, wait_closely_for};
 use serde_json::json;
 
 use crate::process::rolling::{CLIENTS, restart, settle, stop, transfer};
@@ -84,10 +84,9 @@ async fn assert_nothing_lost(cluster: &Cluster, writers: Writers, id: &str, case
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_members() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     let mut cluster = prepare(&earlier).await;
     let pending = PendingSwitch::of(&mut cluster).await;
     let upgraded = pending.upgraded;
@@ -116,10 +115,9 @@ async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn the_earlier_leader_switches_once_the_steps_of_the_refusal_are_taken() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     let mut cluster = prepare(&earlier).await;
     let pending = PendingSwitch::of(&mut cluster).await;
     transfer(&cluster, pending.other).await;
@@ -135,10 +133,9 @@ async fn the_earlier_leader_switches_once_the_steps_of_the_refusal_are_taken() {
 /// Kills the leader as soon as it begins to store the switch. Depending on the moment, the entry is
 /// lost or a successor commits it.
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn the_switch_survives_a_leader_kill() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     let mut cluster = prepare(&earlier).await;
     let pending = PendingSwitch::of(&mut cluster).await;
     let upgraded = pending.upgraded;
@@ -171,10 +168,9 @@ async fn the_switch_survives_a_leader_kill() {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn the_switch_causes_no_election_on_slow_disks() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     if !has_compiler() {
         return skipped("a disk that is slow needs a C compiler");
     }

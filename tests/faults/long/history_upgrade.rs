@@ -4,9 +4,8 @@
 use conclave_tests::api::watch::{put, revision};
 use conclave_tests::cluster::run::Exit;
 use conclave_tests::load::fleet::FleetApi;
-use conclave_tests::report::left_out;
 use conclave_tests::tools::DONE_WITHIN;
-use conclave_tests::{Cluster, TestNode, run_node, settings};
+use conclave_tests::{Cluster, TestNode, run_node};
 use serde_json::{Value, json};
 
 /// A node logs this when it sets its history aside.
@@ -101,9 +100,7 @@ impl WrittenChanges {
 
 /// Goes up, back, up, back and up, with writes under each version.
 async fn change_versions(args: &[&str]) {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     let earlier = Some(earlier.as_path());
     let builder = Cluster::builder().nodes(1).args(args);
     let mut cluster = builder.binary(earlier).start().await;
@@ -132,12 +129,14 @@ async fn change_versions(args: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn both_versions_find_what_the_log_still_has() {
     change_versions(&["-snapshot-log-bytes", "1073741824"]).await;
 }
 
 /// With so short a log, only the history itself has the earlier changes.
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn both_versions_find_what_only_the_history_has() {
     change_versions(&["-snapshot-log-bytes", "1048576", "-snapshot-log-keep", "10"]).await;
 }

@@ -10,7 +10,7 @@ use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
 use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::linearizability::{self, SearchLimits};
 use conclave_tests::load::repeats::under;
-use conclave_tests::report::{left_out, measured};
+use conclave_tests::report::measured;
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Request, Writers, settings, wait_for};
 use futures::future::join_all;
@@ -120,10 +120,9 @@ async fn read_each_write(cluster: &Cluster, leader: usize) {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn consistent_reads_return_the_last_write_in_every_mix_of_versions() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
         let cluster = start(Cluster::builder().links().alone(), first, others).await;
         for leader in 0..3 {
@@ -137,10 +136,9 @@ async fn consistent_reads_return_the_last_write_in_every_mix_of_versions() {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn a_waiter_on_a_lagging_node_gets_its_grant_under_a_leader_of_the_other_version() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
         let cluster = start(Cluster::builder().links(), first, others).await;
         transfer(&cluster, 0).await;
@@ -159,10 +157,9 @@ async fn a_waiter_on_a_lagging_node_gets_its_grant_under_a_leader_of_the_other_v
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn the_other_version_gets_the_name_of_a_token_and_reports_its_use() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
         let cluster = start(Cluster::builder().secured(), first, others).await;
         transfer(&cluster, 0).await;
@@ -192,10 +189,9 @@ async fn the_other_version_gets_the_name_of_a_token_and_reports_its_use() {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn a_node_reads_the_history_of_the_other_version() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
         let mut cluster = Cluster::builder().nodes(2).binary(others).prepare().await;
         cluster[0].set_binary(first);

@@ -10,7 +10,7 @@ use conclave_tests::api::watch::put;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::load::lock_contenders::{Contenders, Contest, judge};
 use conclave_tests::load::repeats::under;
-use conclave_tests::report::{left_out, measured};
+use conclave_tests::report::measured;
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::ReferenceLog;
 use conclave_tests::{Cluster, Request, Response, TestNode, Writers, settings, wait_for};
@@ -170,18 +170,16 @@ async fn there_and_back(earlier: &Path, format: u64, order: [usize; 3]) {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn an_upgrade_from_format_6_and_the_way_back_keep_writes_and_locks() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     there_and_back(&earlier, NEW_FORMAT, [1, 0, 2]).await;
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask rolling`"]
 async fn an_upgrade_from_format_5_and_the_way_back_keep_writes_and_locks() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
+    let earlier = super::earlier_server();
     for order in [[1, 2, 0], [0, 1, 2]] {
         there_and_back(&earlier, OLD_FORMAT, order).await;
     }

@@ -1,7 +1,7 @@
 //! Runs the scripts in `tests/scripts/manual/`, which follow the manual's lessons as a reader does.
 
 use conclave_tests::cluster::conclave;
-use conclave_tests::report::{left_out, skipped};
+use conclave_tests::report::skipped;
 use conclave_tests::{Cluster, settings};
 use tokio::process::Command;
 
@@ -72,10 +72,9 @@ async fn examples_for_operators() {
 }
 
 #[tokio::test]
+#[ignore = "runs in `cargo xtask test --only faults`"]
 async fn every_example_of_python_and_javascript_runs() {
-    if settings::web_python().is_none() {
-        return left_out("cargo xtask test --only faults");
-    }
+    settings::web_python().expect("a Python in CONCLAVE_TEST_WEB_PYTHON");
     let probe = "node --experimental-eventsource --experimental-websocket --eval 0";
     follow("programs.py", "-rnp", probe).await;
 }

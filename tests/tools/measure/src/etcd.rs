@@ -25,6 +25,7 @@ pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
     let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
         .args(["--test", "faults", "--", TESTS, "--nocapture"])
+        .arg("--include-ignored")
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env(xtask::suites::TIER, "full");
     let mut results = 0;

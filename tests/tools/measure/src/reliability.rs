@@ -99,6 +99,7 @@ impl CampaignLine {
                 "faults",
                 "--",
                 "--nocapture",
+                "--include-ignored",
                 self.test,
             ]),
         };

@@ -38,6 +38,7 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
         .args(["--test", "quick", "--test", "faults", "--", "--nocapture"])
+        .arg("--include-ignored")
         .args(TESTS)
         .env(suites::TIER, "long")
         .env("CONCLAVE_BIN", workspace.dev_server())

@@ -150,6 +150,10 @@ pub(crate) fn slow_tests(workspace: &Workspace, profile: &str) -> Result<Command
         let programs =
             tools::ensure_python(workspace, &format!("{WEB_PACKAGES} {}", scripts::MYPY))?;
         nextest.env("CONCLAVE_TEST_WEB_PYTHON", programs.join("python"));
+        // Outside `faults/long`, the ignored tests are those that need this Python.
+        nextest.arg("--run-ignored=all");
+    } else {
+        suites::repeat_at_end("skipped: the tests of Python's examples: venv is not installed");
     }
     let minio = tools::ensure_minio(workspace);
     name_program(&mut nextest, "CONCLAVE_TEST_MINIO", minio);

@@ -7,8 +7,9 @@ use anyhow::{Context as _, Result};
 use crate::{
     browser, cross, dashboard, docs,
     gates::{self, pass},
+    lints::linting_cargo,
     needs::{self, VENV},
-    process::path_with,
+    process::{path_with, run_reading},
     report::{StepReport, Tally},
     steps::{self, Step},
     suites, tools, windows,
@@ -24,7 +25,7 @@ const STEPS: [Step; 16] = [
     ("site", "the site builds, and its links work", site),
     ("rebuild", "the dashboard still builds", rebuild),
     ("units", "unit tests with more rounds and new seeds", units),
-    ("faults", "all tests with faults, with new seeds", faults),
+    ("faults", "tests with faults, with new seeds", faults),
     ("simulation", "simulation with new seeds", simulation),
     (
         "browser",
@@ -81,7 +82,29 @@ fn faults(workspace: &Workspace) -> Result<Tally> {
     let mut nextest = gates::slow_tests(workspace, "long")?;
     let seaweedfs = tools::ensure_seaweedfs(workspace);
     gates::name_program(&mut nextest, "CONCLAVE_TEST_SEAWEEDFS", seaweedfs);
-    run_long(workspace, nextest, &[])
+    let ignored = ignored_long_tests(workspace)?;
+    let mut filter = "all()".to_owned();
+    for name in &ignored {
+        filter.extend([" - test(=", name, ")"]);
+    }
+    let mut tally = run_long(workspace, nextest, &["--filterset", &filter])?;
+    for name in &ignored {
+        suites::repeat_at_end(&format!("skipped: {name}: needs its own command"));
+        tally.ignored += 1;
+    }
+    Ok(tally)
+}
+
+/// Returns the tests of `faults/long` that only another command runs, such as `cargo xtask rolling`.
+fn ignored_long_tests(workspace: &Workspace) -> Result<Vec<String>> {
+    let mut cargo = linting_cargo(workspace, &["test", "--locked", "--workspace"]);
+    cargo.args(["--test", "faults", "--", "--list", "--ignored"]);
+    let mut names = Vec::new();
+    run_reading(cargo, |line| {
+        let name = line.strip_suffix(": test");
+        names.extend(name.filter(|it| it.starts_with("long::")).map(String::from));
+    })?;
+    Ok(names)
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {

@@ -7,7 +7,10 @@ use std::{fmt, time::Duration};
 pub(crate) struct Tally {
     pub(crate) passed: u64,
     pub(crate) failed: u64,
+    /// Checks that this machine cannot run. They fail CI.
     pub(crate) skipped: u64,
+    /// Tests that only another command runs. They are shown as skipped, but do not fail CI.
+    pub(crate) ignored: u64,
 }
 
 impl Tally {
@@ -16,12 +19,14 @@ impl Tally {
         passed: 1,
         failed: 0,
         skipped: 0,
+        ignored: 0,
     };
     /// One check that failed.
     pub(crate) const FAIL: Self = Self {
         passed: 0,
         failed: 1,
         skipped: 0,
+        ignored: 0,
     };
 
     /// One check that this machine cannot run.
@@ -29,6 +34,7 @@ impl Tally {
         passed: 0,
         failed: 0,
         skipped: 1,
+        ignored: 0,
     };
 
     /// Adds the counts of another tally.
@@ -36,6 +42,7 @@ impl Tally {
         self.passed += other.passed;
         self.failed += other.failed;
         self.skipped += other.skipped;
+        self.ignored += other.ignored;
     }
 
     /// Adds the counts from a `node --test` summary line in `spec` format; ignores other lines.
@@ -97,7 +104,9 @@ impl fmt::Display for StepReport {
                 passed,
                 failed,
                 skipped,
+                ignored,
             } = tally;
+            let skipped = skipped + ignored;
             let seconds = took.as_secs_f64();
             writeln!(
                 f,
@@ -113,7 +122,9 @@ impl fmt::Display for StepReport {
         write!(
             f,
             "\n{} passed, {} failed, {} skipped",
-            total.passed, total.failed, total.skipped
+            total.passed,
+            total.failed,
+            total.skipped + total.ignored
         )
     }
 }
@@ -139,7 +150,7 @@ mod tests {
             Tally {
                 passed: 2,
                 failed: 2,
-                skipped: 0
+                ..Tally::default()
             }
         );
     }
@@ -154,12 +165,13 @@ mod tests {
                 passed: 7,
                 failed: 2,
                 skipped: 1,
+                ignored: 2,
             },
             Duration::ZERO,
         );
         assert_eq!(
             report.to_string().lines().last(),
-            Some("8 passed, 2 failed, 1 skipped")
+            Some("8 passed, 2 failed, 3 skipped")
         );
         assert!(!report.is_green());
     }

@@ -99,12 +99,21 @@ pub(crate) fn run_and_notify(
         output.extend([line, "\n"]);
     });
     let mut tally = count(&output, ended.is_ok());
-    for notice in BTreeSet::from_iter(fs::read_to_string(log)?.lines()) {
-        repeat_at_end(&format!("skipped: {notice}"));
-        tally.passed = tally.passed.saturating_sub(1);
-        tally.skipped += 1;
-    }
+    count_skips(&mut tally, &fs::read_to_string(log)?);
     Ok(tally)
+}
+
+/// Counts each test that has a line `NAME: REASON` in `log` as skipped. nextest has counted it as
+/// passed. A test may give several reasons.
+fn count_skips(tally: &mut Tally, log: &str) {
+    let mut tests = BTreeSet::new();
+    for notice in BTreeSet::from_iter(log.lines()) {
+        repeat_at_end(&format!("skipped: {notice}"));
+        if tests.insert(notice.split(": ").next()) {
+            tally.passed = tally.passed.saturating_sub(1);
+            tally.skipped += 1;
+        }
+    }
 }
 
 /// Prints the output of tests that ran in the background, and returns their counts.
@@ -142,7 +151,7 @@ fn count(output: &str, is_success: bool) -> Tally {
     Tally {
         passed,
         failed,
-        skipped: 0,
+        ..Tally::default()
     }
 }
 
@@ -170,5 +179,21 @@ mod tests {
             assert_eq!((tally.passed, tally.failed), wanted, "{output}");
         }
         assert_eq!(fail_on_skips(Tally::SKIP, true), Tally::FAIL);
+    }
+
+    #[test]
+    fn a_test_with_several_skips_counts_once_and_not_as_passed() {
+        let mut tally = count(" Summary [ 1s] 3 tests run: 3 passed", true);
+        count_skips(&mut tally, "a::b: no zsh\na::c: no zsh\na::b: no fish\n");
+        assert_eq!((tally.passed, tally.skipped), (1, 2));
+    }
+
+    #[test]
+    fn a_test_that_another_command_runs_does_not_fail_ci() {
+        let tally = Tally {
+            ignored: 1,
+            ..Tally::PASS
+        };
+        assert_eq!(fail_on_skips(tally, true), tally);
     }
 }
