@@ -24,7 +24,7 @@
 //! - [`watch`]: watchers of change streams, and the checker of what they saw.
 //! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
 //!
-//! `tests/README.md` lists the environment variables. The harness needs Linux for its network
+//! `tests/README.md` lists the common variables. The harness needs Linux for its network
 //! namespaces and for `/proc`. On other systems, this crate and its users are empty.
 
 #![cfg(target_os = "linux")]

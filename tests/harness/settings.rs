@@ -1,4 +1,4 @@
-//! Reads the tests' environment variables. `tests/README.md` describes each one.
+//! Reads the tests' environment variables. The READMEs of `tests` and `tests/faults` describe them.
 
 use std::env;
 use std::path::PathBuf;

@@ -159,7 +159,7 @@ mod tests {
         let outdated = Vec::from_iter(mutants.iter().filter(|it| !applies(it)).map(|it| &it.id));
         assert!(
             outdated.is_empty(),
-            "renew {outdated:?} in {FOLDER}: see tests/README.md"
+            "renew {outdated:?} as {FOLDER}/README.md describes"
         );
     }
 
