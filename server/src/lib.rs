@@ -24,6 +24,8 @@ pub mod app;
 #[cfg(not(feature = "simulation"))]
 mod backup;
 #[cfg(not(feature = "simulation"))]
+mod backup_file;
+#[cfg(not(feature = "simulation"))]
 pub mod bucket;
 #[cfg(not(feature = "simulation"))]
 pub mod cli;

@@ -7,8 +7,8 @@ use std::path::Path;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::BOTH_PARTS;
 use super::names::BackupStamp;
+use crate::backup_file::BOTH_PARTS;
 use crate::multi::state_file;
 use crate::storage::StateSummary;
 

@@ -11,8 +11,8 @@ use conclave_shared::majority;
 use futures::TryStreamExt as _;
 use tokio::sync::mpsc;
 
-use super::BackupContents;
 use super::worker::BackupWorker;
+use crate::backup_file::BackupContents;
 use crate::multi::{Multi, MultiState};
 use crate::node::read::backup::Backup;
 use crate::node::{Node, ReadOptions};

@@ -14,13 +14,14 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::backup::BackupFlags;
+use super::client::tool::{Status, ToolError};
+use super::client::work_folder::{UNFINISHED, WorkFolder};
 use super::damaged_directory::{self, DamageFlags};
 use super::from_etcd::EtcdSource;
 use super::left_source;
 use super::output::{BackupOutput, Tee};
-use super::tool::{Status, ToolError};
-use super::work_folder::{UNFINISHED, WorkFolder};
-use crate::backup::{BOTH_PARTS, SNAPSHOT_ONLY};
+use super::state_report::directory_error;
+use crate::backup_file::{BOTH_PARTS, SNAPSHOT_ONLY};
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{MultiState, state_file};
 use crate::runtime::clock;
@@ -89,7 +90,7 @@ impl<'a> BackupReader<'a> {
                 )?)
             }
             BackupOrigin::Directory(path) => {
-                let directory = DataDirectory::open_stopped(path)?;
+                let directory = DataDirectory::open_stopped(path).map_err(directory_error)?;
                 damaged_directory::refuse_reset(&directory)?;
                 Self::Stopped(directory, options.damage, say)
             }

@@ -4,8 +4,9 @@ use std::io;
 
 use clap::Args;
 
-use super::tool::{Status, ToolError};
-use super::work_folder::WorkFolder;
+use super::client::tool::{Status, ToolError};
+use super::client::work_folder::WorkFolder;
+use super::state_report::directory_error;
 use crate::storage::{
     DataDirectory, DirectoryError, IDENTITY_FILE, Identity, ResetRecord, StoppedNode,
 };
@@ -65,7 +66,7 @@ pub(super) async fn read(
 ) -> Result<(StoppedNode, Option<Identity>), ToolError> {
     let (identity, damage) = match directory.identity(None) {
         Err(error @ DirectoryError::IdentityDamaged { .. }) => (None, Some(error.to_string())),
-        identity => (identity?, None),
+        identity => (identity.map_err(directory_error)?, None),
     };
     let read = StoppedNode::read(directory, identity.as_ref(), &work.subfolder("log")?).await;
     let mut node = read.map_err(|error| unreadable(directory, &error))?;

@@ -3,7 +3,7 @@
 use std::io::{Cursor, Read};
 use std::path::Path;
 
-use super::tool::{Status, ToolError};
+use super::client::tool::{Status, ToolError};
 use crate::util::shell::quoted_path;
 
 /// A snapshot is a bbolt file, which begins with the number of its first page. No backup begins so:

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::builder::Resettable;
 use clap::{Args, Command};
 
+use super::client::tool::{Status, ToolError};
 use super::etcd_snapshot::how_to_convert;
-use super::tool::{Status, ToolError};
 use crate::config::HostPort;
 use crate::etcd::source::{self, EtcdEndpoint, EtcdReadError};
 use crate::security::{AuthorityFile, EtcdTls, read_text};
@@ -145,7 +145,7 @@ impl EtcdLoginFlags {
     }
 
     fn tls(&self, cacert: Option<&Path>) -> Result<EtcdTls, ToolError> {
-        let cacert = &super::secret::authorities(cacert)?;
+        let cacert = &super::client::credentials::authorities(cacert)?;
         let mut tls = AuthorityFile::read(cacert)
             .and_then(EtcdTls::trusting)
             .map_err(|error| ToolError::reading(cacert, &error))?;

@@ -10,9 +10,9 @@ use anyhow::Context as _;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::signals;
 use crate::app;
 use crate::config::Config;
+use crate::platform::signals;
 use crate::raft::timeouts::STOP;
 use crate::serving::Threads;
 

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 
-use super::client::ClientCommand;
+use super::client::stderr::print_stderr;
+use super::client_command::ClientCommand;
 use super::secret::matches_of;
-use super::{print_stderr, slips};
+use super::slips;
 use crate::config::ConfigError;
 use crate::config::layers::EarlyExit;
 use crate::config::values::refuse_secret_text;

@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
+use super::client::tool::{Report, Status, ToolError};
+use super::client::work_folder::WorkFolder;
 use super::damaged_directory::{self, DamageFlags};
 use super::left_source;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, SecretState, how_to_start, new_member};
 use super::restored_tokens;
 use super::revisions;
-use super::tool::{Report, Status, ToolError, summary};
-use super::work_folder::WorkFolder;
+use super::state_report::{directory_error, summary};
 use crate::security::Secret;
 use crate::storage::{
     DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode, secured_mark,
@@ -64,7 +65,7 @@ pub(super) struct Recover {
 }
 
 pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
-    let dead = DataDirectory::open_stopped(&options.data_dir)?;
+    let dead = DataDirectory::open_stopped(&options.data_dir).map_err(directory_error)?;
     damaged_directory::refuse_reset(&dead)?;
     if ![IDENTITY_FILE, "raft"]
         .iter()

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
+use super::client::tool::{Report, Status, ToolError};
 use super::etcd_snapshot;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, SecretState, how_to_start, new_member};
@@ -13,8 +14,8 @@ use super::output::Tee;
 use super::restore_input::{RestoreInput, RestoreReader, is_scheduled};
 use super::restored_tokens;
 use super::revisions;
-use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
-use crate::backup::{BOTH_PARTS, PADDED, PaddedReader};
+use super::state_report::{say_age_and_memory, summary};
+use crate::backup_file::{BOTH_PARTS, PADDED, PaddedReader};
 use crate::config::image::is_in_image;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, state_file};

@@ -9,11 +9,11 @@ use std::time::Instant;
 
 use super::backup::multi_file;
 use super::backup_source::PROGRESS;
-use super::revisions::date;
-use super::tool::{Status, ToolError};
+use super::client::tool::{Status, ToolError};
 use crate::backup::{BackupChoice, BackupDoubt, ListedBackup, MARK_SUFFIX, ScheduledBackup};
 use crate::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
 use crate::runtime::clock;
+use crate::util::units::date;
 
 /// An open backup.
 pub(super) struct RestoreInput {

@@ -4,8 +4,10 @@
 //! back, and suspending them stops every client, so neither is a default.
 
 use clap::ValueEnum;
+use conclave_shared::api::access::RECORD_KEYS;
 
-use super::tool::{Status, ToolError};
+use super::client::tool::{Status, ToolError};
+use crate::security::{TokenRecord, token_records};
 use crate::storage::FullState;
 use crate::util::text::escape_controls;
 
@@ -34,7 +36,7 @@ pub(super) fn apply(
              repeat the changes that were made to them later, such as token set and --replace\n"
         )),
         Some(TokenChoice::Suspend) => {
-            state.suspend_tokens();
+            suspend(state);
             Ok(format!(
                 "suspended the recorded tokens: {names}\n  \
                  renew each with conclave token create NAME --replace -secret FILE --addr HOST:PORT\n"
@@ -49,6 +51,20 @@ pub(super) fn apply(
     }
 }
 
+/// Makes each recorded token invalid until it is replaced.
+fn suspend(state: &mut FullState) {
+    let before = state.state().clone();
+    for (key, stored) in before.with_prefix(RECORD_KEYS) {
+        let Some(mut record) = TokenRecord::of(stored) else {
+            continue;
+        };
+        record.suspended = true;
+        let mut suspended = stored.without_value();
+        suspended.value = record.to_json().into();
+        state.amend_key(key, suspended);
+    }
+}
+
 /// Returns the lines of a dry run's report, each with its line end.
 pub(super) fn describe(state: &FullState) -> String {
     let lines = |names| format!("recorded tokens: {names}\n  {CHOICES}\n");
@@ -56,6 +72,6 @@ pub(super) fn describe(state: &FullState) -> String {
 }
 
 fn listed_names(state: &FullState) -> Option<String> {
-    let names = state.recorded_names();
+    let names = Vec::from_iter(token_records(state.state()).map(|(name, _)| name));
     (!names.is_empty()).then(|| escape_controls(&names.join(", ")))
 }

@@ -8,13 +8,12 @@
 //! A clock that was wrong once may have put the saved numbers ahead of the time. The new cluster then
 //! keeps that distance, which the lost cluster cannot have exceeded either.
 
-use std::time::{Duration, UNIX_EPOCH};
-
+use super::client::tool::{Status, ToolError};
 use super::new_node::NewNode;
-use super::tool::{Status, ToolError};
 use crate::runtime::clock;
 use crate::state::{NUMBER_EPOCH_MS as EPOCH_MS, number_at};
 use crate::storage::FullState;
+use crate::util::units::date;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be
@@ -87,12 +86,6 @@ fn at(now_ms: u64, written_ms: u64, last_used: u64) -> Result<u64, String> {
     } else {
         Ok(revision)
     }
-}
-
-pub(super) fn date(ms: u64) -> String {
-    // The formatter fails for years after 9999.
-    let time = UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_000));
-    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 #[cfg(test)]

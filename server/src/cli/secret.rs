@@ -1,19 +1,18 @@
-//! `conclave secret`, and the credentials with which other tools log in.
+//! `conclave secret`, and the parsing of command lines that may have credentials.
 
-use std::any::Any;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
-use clap::{Arg, ArgMatches, Args, Command, Parser};
-use conclave_client::{Builder, Conclave};
+use clap::{Arg, ArgMatches, Command, Parser};
 
-use super::stored_login;
-use super::tool::{Report, Status, ToolError};
+use super::client::credentials::read_secret;
+use super::client::stored_login;
+use super::client::tool::{Report, Status, ToolError};
 use crate::config::layers::{EarlyExit, without_empty_variable};
 use crate::config::values::refuse_secret_text;
 use crate::platform;
-use crate::security::{Secret, TokenText, read_certificates, read_text};
+use crate::security::Secret;
 
 /// Creates the secret that secures a cluster, or prints its certificate.
 ///
@@ -51,36 +50,6 @@ pub(super) enum SecretCommand {
         )]
         file: PathBuf,
     },
-}
-
-/// How a tool logs in to a secured node. Without these flags it uses plain HTTP.
-#[derive(Debug, Args)]
-pub(super) struct CredentialFlags {
-    /// Log in with the cluster's secret.
-    #[arg(
-        long,
-        env = "CONCLAVE_SECRET",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
-    pub(super) secret: Option<PathBuf>,
-    /// Log in with the token in this file instead of the secret.
-    #[arg(
-        long,
-        env = "CONCLAVE_TOKEN_FILE",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
-    pub(super) token: Option<PathBuf>,
-    /// Certificates to trust: the output of conclave secret certificate, or the authority of a
-    /// proxy's certificate. The default for -token and https:// is the system's list.
-    #[arg(
-        long,
-        env = "CONCLAVE_CACERT",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
-    pub(super) cacert: Option<PathBuf>,
 }
 
 /// Parses the arguments of a command or its subcommands, which may have these flags. Without
@@ -128,7 +97,7 @@ pub(super) fn run(command: &SecretCommand) -> Result<Report, ToolError> {
     match command {
         SecretCommand::Create { file } => create(file),
         SecretCommand::Certificate { file } => Ok(Report::new(
-            read(file)?.certificate_pem().trim_end().to_owned(),
+            read_secret(file)?.certificate_pem().trim_end().to_owned(),
         )),
     }
 }
@@ -151,86 +120,4 @@ fn create(path: &Path) -> Result<Report, ToolError> {
         secret.id(),
         crate::util::shell::quoted_path(path)
     )))
-}
-
-pub(super) fn read(path: &Path) -> Result<Secret, ToolError> {
-    Secret::read(path).map_err(|error| ToolError::reading(path, &error))
-}
-
-/// Returns the file of `--cacert`, or else the system's list of authorities.
-#[expect(clippy::disallowed_methods, reason = "OpenSSL's variable is no flag")]
-pub(super) fn authorities(cacert: Option<&Path>) -> Result<PathBuf, ToolError> {
-    let variable = std::env::var_os("SSL_CERT_FILE").filter(|it| !it.is_empty());
-    let mut system = platform::SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from);
-    cacert
-        .map(PathBuf::from)
-        .or(variable.map(PathBuf::from))
-        .or_else(|| system.find(|path| path.exists()))
-        .ok_or_else(|| ToolError::new(Status::Usage, "TLS needs --cacert FILE"))
-}
-
-/// Returns the certificates in the file of [`authorities`].
-pub(super) fn trusted_certificates(cacert: Option<&Path>) -> Result<String, ToolError> {
-    let path = &authorities(cacert)?;
-    read_certificates(path).map_err(|error| ToolError::reading(path, &error))
-}
-
-impl CredentialFlags {
-    pub(super) const fn logs_in(&self) -> bool {
-        self.token.is_some() || self.secret.is_some()
-    }
-
-    /// Replaces pipes and descriptors, such as `<(…)`, by copies that can be read again, also by child
-    /// processes. The copies last until the result is dropped.
-    pub(super) fn copy_pipes(&mut self) -> Result<Vec<Box<dyn Any>>, ToolError> {
-        let mut copies = Vec::new();
-        for path in [
-            self.token.as_mut().or(self.secret.as_mut()),
-            self.cacert.as_mut(),
-        ]
-        .into_iter()
-        .flatten()
-        {
-            let folder = path.parent().and_then(|it| it.canonicalize().ok());
-            let is_descriptor = path.starts_with("/dev/stdin")
-                || Path::new("/dev/fd")
-                    .canonicalize()
-                    .is_ok_and(|it| Some(it) == folder);
-            if is_descriptor || !path.is_file() {
-                let text = read_text(path).map_err(|error| ToolError::reading(path, &error))?;
-                let (name, copy) =
-                    platform::private_file(text.as_bytes()).map_err(ToolError::system)?;
-                *path = name;
-                copies.push(copy);
-            }
-        }
-        Ok(copies)
-    }
-
-    /// Returns the settings of a client that logs in with `-token` if given, else with `-secret`,
-    /// else not at all.
-    pub(super) fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
-        // The commands that write take their guards from flags, which `--unguarded` can turn off.
-        let mut builder = Conclave::builder(addresses).unguarded();
-        if let Some(path) = &self.token {
-            let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
-            stored_login::note_use(path);
-            let path = path.clone();
-            builder = builder.token(token.expose()).token_source(move || {
-                // Opening a pipe again would block.
-                let token = path.is_file().then(|| TokenText::read(&path).ok())??;
-                Some(token.expose().to_owned())
-            });
-        } else if let Some(path) = &self.secret {
-            let secret = read(path)?;
-            builder = builder.token(secret.token_key().root().expose());
-            builder = builder.certificates(secret.certificate_pem());
-        }
-        let has_https = addresses.to_ascii_lowercase().contains("https://");
-        let needs_authorities = self.token.is_some() || (has_https && self.secret.is_none());
-        if needs_authorities || self.cacert.is_some() {
-            builder = builder.certificates(trusted_certificates(self.cacert.as_deref())?);
-        }
-        Ok(builder)
-    }
 }

@@ -3,7 +3,7 @@
 use clap::{Command, CommandFactory as _, Parser};
 
 use super::backup::BackupFlags;
-use super::client::ClientCommand;
+use super::client_command::ClientCommand;
 use super::doctor::DoctorFlags;
 use super::recover::Recover;
 use super::reset::Reset;

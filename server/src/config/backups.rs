@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::ConfigError;
-use super::values::duration;
 use crate::bucket::BucketUrl;
+use crate::util::units::duration_flag;
 
 const DEFAULT_EVERY: &str = "1h";
 const DEFAULT_KEEP: &str = "24";
@@ -139,7 +139,7 @@ fn retention(text: &str) -> Result<BackupRetention, &'static str> {
 }
 
 fn interval(text: &str) -> Result<Duration, &'static str> {
-    Some(duration(text)?)
+    Some(duration_flag(text)?)
         .filter(|time| *time >= Duration::from_secs(1))
         .ok_or("must not be shorter than 1s")
 }

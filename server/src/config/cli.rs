@@ -14,8 +14,7 @@ use conclave_shared::memory_limit::MemoryLimit;
 use super::backups::BackupScheduleFlags;
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
-    address, dead_after, duration, file_name, host_name, memory_limit, refuse_secret_text,
-    round_trip, size,
+    address, dead_after, file_name, host_name, memory_limit, refuse_secret_text, round_trip, size,
 };
 use super::{
     AddressOrigin, ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort,
@@ -25,6 +24,7 @@ use crate::platform;
 use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
 use crate::storage::IDENTITY_FILE;
+use crate::util::units::duration_flag;
 
 /// Distributed key-value and lock store.
 ///
@@ -169,7 +169,7 @@ pub(crate) struct Flags {
 
     /// Give up joining after this time.
     #[arg(long, env = "CONCLAVE_JOIN_TIMEOUT", value_name = "TIME", default_value = "30s",
-          value_parser = duration)]
+          value_parser = duration_flag)]
     join_timeout: Duration,
 
     /// Keep everything in memory: nothing is written, every start is a new member. It takes no
@@ -227,7 +227,7 @@ pub(crate) struct Flags {
     /// Maximum age of the changes in the history. Age counts by the clock, also while nothing is
     /// written.
     #[arg(long, env = "CONCLAVE_HISTORY_AGE", value_name = "TIME", default_value = "90d",
-          value_parser = duration)]
+          value_parser = duration_flag)]
     history_age: Duration,
 
     #[command(flatten)]

@@ -9,10 +9,6 @@ use super::{ConfigError, HostPort};
 use crate::raft::RaftOptions;
 use crate::util::units;
 
-pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
-    units::duration_or_seconds(text).ok_or("expected a duration such as 500ms, 30s, 1h30m or 7d")
-}
-
 pub(super) fn size(text: &str) -> Result<u64, &'static str> {
     units::size(text).ok_or("expected a size such as 65536, 64M or 64MiB")
 }
@@ -28,7 +24,7 @@ pub(super) fn memory_limit(text: &str) -> Result<u64, &'static str> {
 }
 
 pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {
-    let value = duration(text)?;
+    let value = units::duration_flag(text)?;
     let allowed = RaftOptions::ROUND_TRIP..=RaftOptions::LONGEST_ROUND_TRIP;
     allowed
         .contains(&value)
@@ -39,7 +35,7 @@ pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {
 /// Parses `-remove-dead-after`. The minimum spans several elections, so that a restarting member is
 /// not mistaken for a dead one.
 pub(super) fn dead_after(text: &str) -> Result<Duration, &'static str> {
-    let value = duration(text)?;
+    let value = units::duration_flag(text)?;
     (value >= Duration::from_secs(5))
         .then_some(value)
         .ok_or("must not be shorter than 5s")

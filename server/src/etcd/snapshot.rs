@@ -8,7 +8,7 @@ use super::call::{EtcdCall, ReplyStream, header};
 use super::cluster::CLUSTER_VERSION;
 use super::error;
 use super::messages::cluster::SnapshotResponse;
-use crate::backup::BackupContents;
+use crate::backup_file::BackupContents;
 use crate::gateway::GatewayError;
 use crate::node::ServiceError;
 use crate::node::watch::CallNeeds;

@@ -161,7 +161,7 @@ fn follow_record(name: &str, link: &RecordLink, facts: &TokenFacts) -> Result<()
         return Err(GatewayError::Replaced(name.to_owned()));
     }
     let known = link.known.load();
-    let known = known.as_ref().filter(|it| it.cluster == facts.cluster);
+    let known = known.as_ref().filter(|it| it.cluster == facts.cluster.0);
     let revision = facts.record.as_ref().map_or(0, |it| it.mod_revision);
     if known.is_some_and(|it| it.revision == revision || it.revision > facts.revision) {
         return Ok(());
@@ -171,7 +171,7 @@ fn follow_record(name: &str, link: &RecordLink, facts: &TokenFacts) -> Result<()
         Some(record) if record.suspended => Err(GatewayError::Suspended(name.to_owned())),
         Some(record) => {
             link.learn(KnownRecord {
-                cluster: facts.cluster,
+                cluster: facts.cluster.0,
                 revision,
                 narrowings: record.narrowings,
                 claims: TokenClaims {

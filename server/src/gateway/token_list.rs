@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::token_uses::{LastUse, UsedToken};
 use super::{Gateway, GatewayError, GatewayInner, Need};
-use crate::metrics::LoginReport as _;
 use crate::node::{Node, ReadOptions};
 use crate::runtime::clock;
 use crate::security::{AllowedName, TokenRecord, record_key, revocation_keys, token_records};

@@ -30,7 +30,6 @@ use conclave_shared::api::login::{LoginOffer, LoginRequest, LoginRule, LoginStat
 
 use self::people::CodeProof;
 use self::provider::IdentityProvider;
-use crate::metrics::LoginReport;
 use crate::runtime::{self, Task};
 
 pub(crate) use self::claims::ProviderClaims;
@@ -199,10 +198,9 @@ impl Login {
             }
         }
     }
-}
 
-impl LoginReport for Login {
-    fn status(&self) -> LoginStatus {
+    /// Returns the state of the file and of its providers.
+    pub(crate) fn status(&self) -> LoginStatus {
         let state = self.0.load();
         let mut problems = Vec::from_iter(state.file.as_ref().err().cloned());
         for provider in &state.providers {
@@ -219,7 +217,8 @@ impl LoginReport for Login {
         }
     }
 
-    fn rules(&self) -> Vec<LoginRule> {
+    /// Returns the rules in force, which are none while the file is unusable.
+    pub(crate) fn rules(&self) -> Vec<LoginRule> {
         let state = self.0.load();
         state
             .file

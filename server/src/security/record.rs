@@ -7,7 +7,6 @@ use arc_swap::ArcSwapOption;
 use conclave_shared::api::access::{Permission, RECORD_KEYS, TokenClaims};
 use serde::{Deserialize, Serialize};
 
-use crate::raft::ClusterId;
 use crate::state::{Record, State};
 
 /// Returns the key of a token's record.
@@ -64,8 +63,8 @@ pub struct RecordLink {
 /// One version of a token's record.
 #[derive(Debug)]
 pub struct KnownRecord {
-    /// A node can move to another cluster, whose revisions are unrelated.
-    pub cluster: ClusterId,
+    /// The cluster's id. A node can move to another cluster, whose revisions are unrelated.
+    pub cluster: [u8; 16],
     pub revision: u64,
     pub narrowings: u64,
     pub claims: TokenClaims,

@@ -1,7 +1,7 @@
 //! Durations and sizes as people write them. Flags, variables, files, queries and headers all use
 //! these parsers.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytesize::ByteSize;
 
@@ -58,6 +58,18 @@ pub(crate) fn size(text: &str) -> Option<u64> {
             .filter(|size| *size < u64::MAX)
     };
     text.parse().ok().or_else(with_unit)
+}
+
+/// Parses the value of a flag. clap puts the flag and the wrong value before the message.
+pub(crate) fn duration_flag(text: &str) -> Result<Duration, &'static str> {
+    duration_or_seconds(text).ok_or("expected a duration such as 500ms, 30s, 1h30m or 7d")
+}
+
+/// Formats milliseconds since 1970 as a time in UTC.
+pub(crate) fn date(ms: u64) -> String {
+    // The formatter fails for years after 9999.
+    let time = UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_000));
+    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use clap::Args;
 
 use super::connection::positive;
 use super::{job, say};
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 
 /// Each command describes `check` itself, with `mut_arg`.
 #[derive(Debug, Args)]

@@ -7,7 +7,7 @@ use clap::Args;
 use super::CommandResult;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
-use crate::config::values::duration;
+use crate::util::units::duration_flag;
 
 pub(super) const HELP: &str = "\
 The key holds a decimal 64-bit number. An absent key counts as 0, and an existing one keeps its TTL
@@ -35,7 +35,7 @@ pub(in crate::cli) struct IncrFlags {
     )]
     by: i64,
     /// If this creates the key, let it expire after this time, such as 30s or 7d.
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration_flag)]
     ttl: Option<Duration>,
     #[command(flatten)]
     write: WriteFlags,

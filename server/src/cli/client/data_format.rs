@@ -6,7 +6,7 @@ use conclave_shared::ClusterStatus;
 use super::CommandResult;
 use super::connection::ClusterFlags;
 use super::terminal::print_line;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 pub(super) const HELP: &str = "\
 The data format decides which releases can read a cluster's data. This release runs only format 6.

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
 use super::{CommandResult, key_name, multi, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DelFlags {

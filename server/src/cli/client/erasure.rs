@@ -11,10 +11,10 @@ use conclave_shared::{ClusterStatus, MemberStatus};
 use super::connection::{ClusterFlags, GuardFlags};
 use super::terminal::print_line;
 use super::{CommandResult, say};
-use crate::cli::tool::{Status, ToolError};
-use crate::config::values::duration;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::runtime::clock;
 use crate::util::text::escape_controls;
+use crate::util::units::duration_flag;
 
 pub(super) const HELP: &str = "\
 This is for a password that was stored by mistake. First overwrite or delete it: present values stay.
@@ -44,7 +44,7 @@ pub(in crate::cli) struct EraseFlags {
     #[arg(short, long)]
     yes: bool,
     /// Wait at most this long for the members to delete their files.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration_flag)]
     wait: Duration,
     #[command(flatten)]
     guard: GuardFlags,

@@ -16,7 +16,7 @@ use super::key_name::{self, KeyArgument};
 use super::names::NameFlags;
 use super::terminal::{Table, print_line, wall_time};
 use super::{CommandResult, folders, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::security::client_name;
 
 #[derive(Debug, Args)]

@@ -7,7 +7,7 @@ use super::CommandResult;
 use super::connection::{ClusterFlags, GuardFlags};
 use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
 
 const HEADINGS: [&str; 5] = ["ID", "TTL", "GRANTED", "KEYS", "OWNER"];

@@ -10,7 +10,7 @@ use super::connection::ClusterFlags;
 use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds, wall_time};
 use super::{CommandResult, key_name, multi, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
 
 /// Most listings in a row whose revision leaves the history before they end.
@@ -54,7 +54,7 @@ pub(in crate::cli) struct ListFlags {
 
 /// The point in the history that is listed.
 #[derive(Debug, Args)]
-pub(super) struct ListingPointFlags {
+pub(crate) struct ListingPointFlags {
     /// Read the keys as they were at this revision.
     #[arg(long, value_name = "N", conflicts_with = "at")]
     revision: Option<u64>,

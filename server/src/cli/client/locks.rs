@@ -11,7 +11,7 @@ use super::CommandResult;
 use super::connection::{ClusterFlags, WriteFlags};
 use super::names::NameFlags;
 use super::terminal::{Table, print_line, seconds};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LocksFlags {

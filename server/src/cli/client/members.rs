@@ -12,10 +12,10 @@ use serde_json::json;
 use super::connection::ClusterFlags;
 use super::terminal::{Table, print_line};
 use super::{CommandResult, NO};
-use crate::cli::tool::{Status, ToolError};
-use crate::config::values::duration;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::runtime::clock;
 use crate::util::text::escape_controls;
+use crate::util::units::duration_flag;
 
 /// Pause between two probes of `ready --wait`.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
@@ -141,7 +141,7 @@ pub(super) async fn members(flags: MembersFlags) -> CommandResult {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReadyFlags {
     /// Keep asking for this time.
-    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration)]
+    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration_flag)]
     wait: Duration,
     /// Ask /livez instead of /readyz.
     #[arg(long)]

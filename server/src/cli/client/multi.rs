@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use super::CommandResult;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 const KEYS: &str = "/api/multi/keys";
 

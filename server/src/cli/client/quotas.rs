@@ -10,7 +10,7 @@ use serde_json::json;
 use super::connection::{ClusterFlags, GuardFlags};
 use super::terminal::{Table, print_line};
 use super::{CommandResult, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
 use crate::util::units;
 

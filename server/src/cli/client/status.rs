@@ -14,7 +14,7 @@ use super::connection::ClusterFlags;
 use super::members::print_members;
 use super::terminal::print_line;
 use super::{CommandResult, NO, erasure, say};
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
 

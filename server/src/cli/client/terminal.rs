@@ -5,10 +5,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
+use crate::platform::files;
 use crate::util::text::escape_controls;
 
-pub(super) fn print(bytes: &[u8]) -> Result<(), ToolError> {
+pub(crate) fn print(bytes: &[u8]) -> Result<(), ToolError> {
     let mut out = io::stdout().lock();
     out.write_all(bytes)
         .and_then(|()| out.flush())
@@ -21,7 +22,7 @@ pub(super) fn print(bytes: &[u8]) -> Result<(), ToolError> {
         })
 }
 
-pub(super) fn print_line(text: &str) -> Result<(), ToolError> {
+pub(crate) fn print_line(text: &str) -> Result<(), ToolError> {
     print(format!("{}\n", text.trim_end_matches('\n')).as_bytes())
 }
 
@@ -107,4 +108,14 @@ pub(super) fn progress(keys: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {human_pos} of {human_len} keys");
     let bar = ProgressBar::new(keys).with_finish(indicatif::ProgressFinish::AndClear);
     bar.with_style(style.expect("the template is valid"))
+}
+
+/// Makes a file private to which standard output is redirected: the shell has created it with its umask.
+pub(crate) fn make_output_private() {
+    if let Ok(output) = files::standard_output()
+        && files::is_on_disk(&output).unwrap_or(false)
+    {
+        // Best effort: the file may be another user's.
+        drop(files::set_file_mode(&output, files::PRIVATE));
+    }
 }

@@ -8,9 +8,9 @@ use conclave_shared::api::login::LoginRule;
 use conclave_shared::api::tokens::{TokenKind, TokenList, TokenState};
 
 use super::terminal::{Table, print_line};
-use crate::cli::revisions::date;
-use crate::cli::tool::{Report, ToolError};
+use crate::cli::client::tool::{Report, ToolError};
 use crate::util::text::escape_controls;
+use crate::util::units::date;
 
 pub(in crate::cli) const HELP: &str = "\
 Kinds: recorded; offline and login, once a member has seen them in use; certificate, for a name in

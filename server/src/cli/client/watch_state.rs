@@ -7,7 +7,7 @@ use std::path::Path;
 
 use conclave_shared::text::decode;
 
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::platform::files;
 
 /// The point after which a watch continues.

@@ -21,7 +21,7 @@ use serde::Serialize;
 use self::directory::DirectoryInfo;
 use self::probe::ProbeFailure;
 use self::running::ProbedNode;
-use super::tool::Report;
+use super::client::tool::Report;
 use crate::config::cli::Flags;
 use crate::config::{Config, FormationMode, HostPort};
 

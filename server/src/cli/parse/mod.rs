@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{Command, CommandFactory, FromArgMatches};
 
 use super::backup::BackupFlags;
-use super::client::ClientCommand;
+use super::client_command::ClientCommand;
 use super::doctor::{DoctorFlags, NodeSelection};
 use super::from_etcd::choose_variables;
 use super::parse_client;

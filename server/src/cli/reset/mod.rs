@@ -6,7 +6,8 @@ mod line;
 use std::io;
 use std::path::Path;
 
-use super::tool::{Report, Status, ToolError};
+use super::client::tool::{Report, Status, ToolError};
+use super::state_report::directory_error;
 use crate::multi;
 use crate::security::SECRET_FILE;
 use crate::storage::{
@@ -25,7 +26,9 @@ pub(super) async fn run(options: &Reset, say: fn(&str)) -> Result<Report, ToolEr
         vec![format!("deleted `{}`", deleted.display())]
     } else {
         let directory = lock(&options.data_dir)?;
-        let former = FormerMember::of(&directory).await?;
+        let former = FormerMember::of(&directory)
+            .await
+            .map_err(directory_error)?;
         if options.keep_data {
             vec![clear_mark(directory.path(), former)?]
         } else {
@@ -38,7 +41,7 @@ pub(super) async fn run(options: &Reset, say: fn(&str)) -> Result<Report, ToolEr
 
 /// Refuses all but a data directory that this version knows, before any file is created.
 fn look_at(path: &Path) -> Result<DataDirectory, ToolError> {
-    let directory = DataDirectory::look_at(path)?;
+    let directory = DataDirectory::look_at(path).map_err(directory_error)?;
     let shown = path.display();
     if let Some(around) = directory_of_left(path) {
         let text = format!(
@@ -56,7 +59,7 @@ fn look_at(path: &Path) -> Result<DataDirectory, ToolError> {
             let text = format!("`{shown}` is not a data directory: no node has used it");
             Err(ToolError::new(Status::Data, text))
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(directory_error(error)),
     }
 }
 
@@ -68,7 +71,7 @@ fn lock(path: &Path) -> Result<DataDirectory, ToolError> {
             Status::Busy,
             format!("`{}` is in use: stop the node first", path.display()),
         ),
-        other => other.into(),
+        other => directory_error(other),
     })?;
     if let Err(error) = directory.undo_move() {
         // A reset replaces a damaged marker. The files of that move stay in their folder.
@@ -229,7 +232,7 @@ fn next_step(record: &ResetRecord) -> String {
 impl From<DeletionError> for ToolError {
     fn from(error: DeletionError) -> Self {
         let status = match error {
-            DeletionError::Directory(error) => return error.into(),
+            DeletionError::Directory(error) => return directory_error(error),
             DeletionError::NotLeft { .. } => Status::Usage,
             DeletionError::Needed(_) => Status::Busy,
             DeletionError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {

@@ -14,12 +14,12 @@ use clap::{ArgMatches, Args, FromArgMatches as _, Parser};
 use conclave_client::Conclave;
 use conclave_shared::api::access::Permission;
 
+use super::client::credentials::CredentialFlags;
 use super::client::token_list::{self, ListFlags};
-use super::secret::CredentialFlags;
-use super::tool::{Report, Status, ToolError, how_to_log_in};
-use crate::config::values::duration;
-use crate::platform::files;
+use super::client::tool::{Report, Status, ToolError, how_to_log_in};
+use crate::cli::client::terminal::make_output_private;
 use crate::security::{chosen_name, client_name, token_name};
+use crate::util::units::duration_flag;
 
 /// Time limit for one request, long enough to wait out an election.
 const REQUEST: Duration = Duration::from_secs(15);
@@ -188,7 +188,7 @@ struct AccessFlags {
 }
 
 fn lifetime(text: &str) -> Result<Duration, &'static str> {
-    Some(duration(text)?)
+    Some(duration_flag(text)?)
         .filter(|ttl| ttl.as_secs() > 0)
         .ok_or("must be at least 1s; leave -ttl out for a token that never expires")
 }
@@ -257,16 +257,6 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
 fn token_report(token: &str) -> Report {
     make_output_private();
     Report::new(token.to_owned())
-}
-
-/// Makes a file private to which standard output is redirected: the shell has created it with its umask.
-pub(super) fn make_output_private() {
-    if let Ok(output) = files::standard_output()
-        && files::is_on_disk(&output).unwrap_or(false)
-    {
-        // Best effort: the file may be another user's.
-        drop(files::set_file_mode(&output, files::PRIVATE));
-    }
 }
 
 fn warn_of_mistakes(permissions: &[Permission], say: fn(&str)) {

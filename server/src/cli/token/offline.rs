@@ -8,13 +8,13 @@ use conclave_shared::api::access::{RecordedClaims, TOKEN_PREFIX, TokenClaims};
 use serde::de::DeserializeOwned;
 
 use super::{CreateFlags, token_report};
+use crate::cli::client::credentials::read_secret;
 use crate::cli::client::token_list::permissions_text;
-use crate::cli::revisions::date;
-use crate::cli::secret;
-use crate::cli::tool::{Report, Status, ToolError};
+use crate::cli::client::tool::{Report, Status, ToolError};
 use crate::runtime::clock;
 use crate::security::{Secret, TokenText};
 use crate::util::text::escape_controls;
+use crate::util::units::date;
 
 /// Signs a token or a certificate that carries its own permissions.
 pub(super) fn create(
@@ -77,7 +77,7 @@ fn unverified_claims<T: DeserializeOwned>(token: &str) -> Option<T> {
 
 /// Reads the secret, and says which one signs if the file has several.
 pub(super) fn signing_secret(path: &Path, say: fn(&str)) -> Result<Secret, ToolError> {
-    let secret = secret::read(path)?;
+    let secret = read_secret(path)?;
     if let Some(warning) = secret.repetition_warning(path) {
         say(&format!("warning: {warning}"));
     }

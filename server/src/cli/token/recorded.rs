@@ -14,7 +14,7 @@ use super::offline::signing_secret;
 use super::revocation::{created_tokens_note, refusal_outcome};
 use super::{CreateFlags, NodeFlags, token_report};
 use crate::cli::client::token_list::{permissions_text, state_text};
-use crate::cli::tool::{Report, Status, ToolError};
+use crate::cli::client::tool::{Report, Status, ToolError};
 use crate::runtime::clock;
 
 const ROUTE: &str = "/api/tokens";

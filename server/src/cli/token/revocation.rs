@@ -9,7 +9,7 @@ use conclave_shared::{ClusterStatus, MemberStatus};
 use serde_json::json;
 
 use super::{RevokeFlags, connect, recorded};
-use crate::cli::tool::{Report, Status, ToolError};
+use crate::cli::client::tool::{Report, Status, ToolError};
 use crate::runtime::clock;
 use crate::security::{revocation_key, token_name};
 use crate::util::text::escape_controls;

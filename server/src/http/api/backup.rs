@@ -11,7 +11,7 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method};
 
-use crate::backup::{BackupContents, SNAPSHOT_ONLY};
+use crate::backup_file::{BackupContents, SNAPSHOT_ONLY};
 use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::request::params::Params;

@@ -16,7 +16,7 @@ use tokio::signal::unix::{self, SignalKind};
 
 use super::report_failed_start;
 use crate::cli::client::CommandResult;
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 use crate::platform;
 use crate::platform::processes::{self, ChildGuard};
 use crate::platform::terminal::{has_terminal, is_in_foreground};

@@ -10,7 +10,7 @@ use tokio::signal::windows::{self, CtrlBreak, CtrlC, CtrlClose};
 
 use super::report_failed_start;
 use crate::cli::client::CommandResult;
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const DETACHED_PROCESS: u32 = 0x8;

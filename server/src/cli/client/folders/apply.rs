@@ -12,8 +12,8 @@ use super::{folder_to_write, read_folder, refuse_reserved, validation, writing};
 use crate::cli::client::check::CheckFlags;
 use crate::cli::client::child::{Signals, code_of};
 use crate::cli::client::source::{self, SourceFlags, SourceKeys};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::{CommandResult, say};
-use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Equal keys are not written. Keys with a TTL or a lease are skipped,

@@ -9,8 +9,8 @@ use super::plan_flags::PlanFlags;
 use super::reading::{read_folder_at, read_key};
 use super::report::PlanReport;
 use super::{folder_name, read_folder, refuse_reserved, validation, writing};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::{CommandResult, key_name};
-use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Values keep their types. A key with a TTL or a lease is refused.

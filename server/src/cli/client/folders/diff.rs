@@ -12,8 +12,8 @@ use super::validation::meets_expiring;
 use super::{folder_name, read_folder, refuse_reserved, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::source::{self, SourceFlags};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::{CommandResult, NO, say};
-use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 Keys are compared by their bytes and content types. Lines with - are those of FOLDER, at --from if

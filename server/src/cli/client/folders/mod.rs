@@ -20,7 +20,7 @@ use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::plan::is_reserved;
 
 use super::key_name;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 pub(super) use conclave_shared::plan::source::folder_name;
 pub(super) use reading::{read_folder, read_folders};

@@ -12,8 +12,8 @@ use super::known_id::IdVerdict;
 use super::report::PlanReport;
 use crate::cli::client::connection::WriteFlags;
 use crate::cli::client::history::first_revision;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::{CommandResult, key_name, say};
-use crate::cli::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(super) struct PlanFlags {

@@ -6,7 +6,7 @@ use conclave_client::{Conclave, Diff, Get, Record};
 use conclave_shared::plan::{KeySet, PlanValue};
 
 use crate::cli::client::list::MAX_LISTINGS;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 
 /// Returns a revision, and all keys of a prefix at that revision.
 pub(in crate::cli::client) async fn read_folder(

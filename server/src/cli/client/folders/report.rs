@@ -8,8 +8,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::client::terminal::{Table, print_line};
+use crate::cli::client::tool::ToolError;
 use crate::cli::client::{key_name, say};
-use crate::cli::tool::ToolError;
 
 /// The fields are the output of `--json`. They are named as in the result of `POST /api/rollback`.
 #[derive(Debug, Default, Serialize)]

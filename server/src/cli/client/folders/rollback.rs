@@ -9,7 +9,7 @@ use super::report::{PlanReport, announce_parts};
 use super::{folder_to_write, rollback_id};
 use crate::cli::client::CommandResult;
 use crate::cli::client::terminal::progress;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::util::shell::quoted;
 
 pub(in crate::cli::client) const HELP: &str = "\

@@ -10,7 +10,7 @@ use super::plan_flags::PlanFlags;
 use super::reading::differing_keys;
 use super::revisions::KeyEventPage;
 use crate::cli::client::terminal::wall_time;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::runtime::clock;
 use crate::util::units;
 

@@ -14,7 +14,7 @@ use similar::{DiffTag, TextDiff};
 use super::report::{planned_key, word};
 use crate::cli::client::key_name;
 use crate::cli::client::terminal::{escape_line, print, print_line};
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 use crate::util::text::escape_controls;
 
 /// Time for finding the shortest diff of one value. After it, the diff is longer but still correct.

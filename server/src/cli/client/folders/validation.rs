@@ -13,8 +13,8 @@ use conclave_shared::text::{TextFault, decode};
 use crate::cli::client::check::Check;
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::mirror::CandidateFiles;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::{key_name, say};
-use crate::cli::tool::{Status, ToolError};
 use crate::platform::files;
 use crate::util::text::escape_controls;
 

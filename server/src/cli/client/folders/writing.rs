@@ -10,7 +10,7 @@ use super::report::{PlanReport, announce_parts, planned_key};
 use crate::cli::client::connection::GuardFlags;
 use crate::cli::client::key_name;
 use crate::cli::client::terminal::progress;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::quota_plan::QuotaPlan;
 
 /// Enough for the condition on one lock, even if JSON escapes every byte of its name.

@@ -30,7 +30,7 @@ use super::folders::part_room;
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
 use super::{CommandResult, key_name, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::platform;
 
 pub(super) use self::formats::{USE_APPLY, read, shorten};

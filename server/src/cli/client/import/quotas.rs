@@ -11,7 +11,7 @@ use conclave_shared::plan::{PartRoom, PlanPart};
 use serde_json::Value;
 
 use super::{transactions, unchanged};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::quota_plan::{QuotaPlan, take_space};
 
 /// The offset and the length of an operation in the file.

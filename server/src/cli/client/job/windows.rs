@@ -8,7 +8,7 @@ use super::KILL_MARGIN;
 pub(in crate::cli::client) use crate::cli::client::child::command;
 use crate::cli::client::child::{ChildProcess, Signal, Signals};
 use crate::cli::client::supervise::Supervised;
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 
 /// Longest wait for killed processes. One that hangs in a driver runs no code of its own.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use conclave_shared::api::login::LoginGrant;
 
+use crate::cli::client::output_path::{is_stream, parent};
 use crate::cli::client::say;
+use crate::cli::client::stored_login;
 use crate::cli::client::terminal::print_line;
-use crate::cli::output::{is_stream, parent};
-use crate::cli::stored_login;
-use crate::cli::tool::{ToolError, cannot_make};
+use crate::cli::client::tool::{ToolError, cannot_make};
 use crate::platform::files;
 
 /// The variables that give a command other credentials than the stored token.

@@ -7,8 +7,8 @@ use conclave_client::{Conclave, Error, ErrorKind};
 use conclave_shared::api::login::{LoginGrant, LoginOffer, LoginRequest};
 use tokio::time::sleep;
 
-use crate::cli::secret::trusted_certificates;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::credentials::trusted_certificates;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::login::command_redirect;
 use crate::runtime::clock;
 

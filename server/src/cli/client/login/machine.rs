@@ -20,11 +20,11 @@ use url::Url;
 
 use super::destination::TokenDestination;
 use super::exchange::LoginClient;
+use crate::cli::client::credentials::authorities;
 use crate::cli::client::say;
-use crate::cli::secret::authorities;
-use crate::cli::signals;
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::outbound::{ProgressWatch, WebClient, WebFault, read_at_most};
+use crate::platform::signals;
 use crate::runtime::clock;
 use crate::security::read_text;
 

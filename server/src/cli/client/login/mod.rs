@@ -20,9 +20,9 @@ use self::machine::JwtSource;
 use super::connection::{DEFAULT_ADDRESS, positive};
 use super::terminal::print_line;
 use super::{CommandResult, say};
-use crate::cli::login_rules::{self, LoginRulesArgs};
-use crate::cli::stored_login;
-use crate::cli::tool::ToolError;
+use crate::cli::client::login_rules::{self, LoginRulesArgs};
+use crate::cli::client::stored_login;
+use crate::cli::client::tool::ToolError;
 
 pub(super) const HELP: &str = "\
 A person opens the printed address in a browser. If that runs on another machine, it ends at an

@@ -12,7 +12,7 @@ use super::file_names::{describe_unusable, split_usable};
 use crate::cli::client::check::{Check, CheckFailure};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::say;
-use crate::cli::work_folder::WorkFolder;
+use crate::cli::client::work_folder::WorkFolder;
 use crate::platform::{self, files};
 
 const PREFIX: &str = "conclave-check-";

@@ -13,7 +13,7 @@ use super::MirrorFiles;
 use super::candidate::CandidateFiles;
 use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
 use crate::cli::client::say;
-use crate::cli::tool::{Status, ToolError, cannot_make};
+use crate::cli::client::tool::{Status, ToolError, cannot_make};
 use crate::platform::files;
 use crate::runtime::clock;
 

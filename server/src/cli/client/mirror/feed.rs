@@ -14,8 +14,8 @@ use super::MirrorFiles;
 use crate::cli::client::folders::read_folder;
 use crate::cli::client::notices::Notices;
 use crate::cli::client::say;
+use crate::cli::client::tool::{Status, ToolError};
 use crate::cli::client::watch::BURST;
-use crate::cli::tool::{Status, ToolError};
 use crate::runtime::clock;
 
 /// Pause before a failed read of the folder is repeated.

@@ -23,7 +23,7 @@ use super::connection::{ClusterFlags, positive};
 use super::folders::{folder_name, warn_of_empty};
 use super::watch::{IGNORE_FAILURES, MIN_RETRY_PAUSE, next_pause};
 use super::{CommandResult, NO, say};
-use crate::cli::tool::{ToolError, cannot_make};
+use crate::cli::client::tool::{ToolError, cannot_make};
 use crate::platform::files;
 use crate::runtime::clock;
 use directory::MirrorDirectory;

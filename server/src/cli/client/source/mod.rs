@@ -36,7 +36,7 @@ use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
 use super::keys::open_input;
 use super::{import, key_name, say};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::platform;
 
 const READ_BACKUP: &str = ", or read a backup with `conclave export --backup`";

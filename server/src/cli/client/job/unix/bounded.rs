@@ -13,7 +13,7 @@ use conclave_client::uptime;
 use tokio::time::timeout;
 
 use super::channel::{JobChannel, JobDeadline, ReaperOrder, ReaperReport};
-use crate::cli::tool::ToolError;
+use crate::cli::client::tool::ToolError;
 
 /// Longest wait for killed processes. One that hangs in the kernel runs no code of its own.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -21,8 +21,8 @@ use crate::cli::client::child::{
     self, CHECK_INTERVAL, Signals, code_of, exit_code, is_of_keyboard,
 };
 use crate::cli::client::supervise::Supervised;
+use crate::cli::client::tool::ToolError;
 use crate::cli::client::{block_on, say};
-use crate::cli::tool::ToolError;
 use crate::platform;
 use crate::platform::terminal::has_terminal;
 

@@ -13,8 +13,8 @@ use rustix::process::{self, Signal};
 use super::channel::{JobChannel, JobDeadline, ReaperOrder, ReaperReport, SignalScope};
 use super::tree::Descendants;
 use crate::cli::client::child::{self, BECOME_JOB, ChildProcess, Signals};
+use crate::cli::client::tool::ToolError;
 use crate::cli::client::{CommandResult, say};
-use crate::cli::tool::ToolError;
 use crate::platform;
 
 pub(super) const NAME: &CStr = c"job-reaper";

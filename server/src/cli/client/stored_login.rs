@@ -43,7 +43,7 @@ fn file_name(addresses: &str) -> String {
 }
 
 /// Returns the path of the token for these addresses. The file may be missing.
-pub(super) fn path_for(addresses: &str) -> Result<PathBuf, ToolError> {
+pub(crate) fn path_for(addresses: &str) -> Result<PathBuf, ToolError> {
     let folder = folder().ok_or_else(|| {
         let text = "this user has no configuration directory: set HOME, or log in with --out FILE";
         ToolError::new(Status::CannotCreate, text)
@@ -52,7 +52,7 @@ pub(super) fn path_for(addresses: &str) -> Result<PathBuf, ToolError> {
 }
 
 /// Returns the stored token that a command with these flags uses, if any.
-pub(super) fn for_command(flags: &ArgMatches) -> Option<PathBuf> {
+pub(crate) fn for_command(flags: &ArgMatches) -> Option<PathBuf> {
     let is_given = |id| flags.try_contains_id(id).unwrap_or_default();
     if CREDENTIAL_FLAGS.into_iter().any(is_given) {
         return None;
@@ -63,7 +63,7 @@ pub(super) fn for_command(flags: &ArgMatches) -> Option<PathBuf> {
 }
 
 /// Takes note that a command logs in with the token at `path`.
-pub(super) fn note_use(path: &Path) {
+pub(crate) fn note_use(path: &Path) {
     if folder().is_some_and(|folder| path.starts_with(folder)) {
         IS_IN_USE.store(true, Ordering::Relaxed);
     }
@@ -71,7 +71,7 @@ pub(super) fn note_use(path: &Path) {
 
 /// Returns true if this process logs in with a stored token. Its user has not named that token, so
 /// a refusal must.
-pub(super) fn is_in_use() -> bool {
+pub(crate) fn is_in_use() -> bool {
     IS_IN_USE.load(Ordering::Relaxed)
 }
 

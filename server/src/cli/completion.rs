@@ -3,8 +3,8 @@
 use clap::{Args, ValueEnum};
 use clap_complete::Shell;
 
-use super::CommandResult;
-use super::terminal::print;
+use super::client::CommandResult;
+use super::client::terminal::print;
 use crate::cli::usage::command_lines;
 
 pub(super) const HELP: &str = "\

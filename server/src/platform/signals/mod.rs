@@ -6,6 +6,6 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(super) use unix::watch;
+pub(crate) use unix::watch;
 #[cfg(windows)]
-pub(super) use windows::watch;
+pub(crate) use windows::watch;

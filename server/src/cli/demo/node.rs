@@ -11,7 +11,7 @@ use conclave_shared::NodeStatus;
 
 use super::{CHECK_INTERVAL, DemoFlags};
 use crate::cli::client::child::{self, IsolatedProcess};
-use crate::cli::tool::{Status, ToolError};
+use crate::cli::client::tool::{Status, ToolError};
 use crate::config::demo::IN_DEMO;
 use crate::config::image::is_in_image;
 use crate::platform;

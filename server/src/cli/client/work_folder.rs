@@ -8,11 +8,11 @@ use super::tool::{Status, ToolError};
 use crate::platform::files;
 
 /// Name prefix of the folders that hold an unfinished backup or temporary files.
-pub(super) const UNFINISHED: &str = "conclave-unfinished-";
+pub(crate) const UNFINISHED: &str = "conclave-unfinished-";
 
 /// A folder that only this user can read, deleted on drop.
 #[derive(Debug)]
-pub(super) struct WorkFolder {
+pub(crate) struct WorkFolder {
     folder: PathBuf,
     /// Held as long as this process lives. A process id would not do: every container has the same.
     lock: Option<File>,
@@ -28,7 +28,7 @@ impl Drop for WorkFolder {
 
 impl WorkFolder {
     /// Creates a folder in `parent`, and removes abandoned ones with the same prefix.
-    pub(super) fn create(parent: &Path, prefix: &str) -> io::Result<Self> {
+    pub(crate) fn create(parent: &Path, prefix: &str) -> io::Result<Self> {
         for (path, lock) in abandoned(parent, prefix) {
             drop(lock);
             // Best effort: the folder may be another user's.
@@ -45,7 +45,7 @@ impl WorkFolder {
 
     /// Creates a folder for temporary files in the first place that can be written. A container may
     /// have no other place than the data directory that is being read.
-    pub(super) fn anywhere(data_dir: &Path) -> Result<Self, ToolError> {
+    pub(crate) fn anywhere(data_dir: &Path) -> Result<Self, ToolError> {
         let temporary = std::env::temp_dir();
         let places = [&temporary, Path::new("."), data_dir, Path::new("/dev/shm")];
         let mut made = places
@@ -65,12 +65,12 @@ impl WorkFolder {
         })
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.folder
     }
 
     /// Creates an empty folder inside this one.
-    pub(super) fn subfolder(&self, name: &str) -> Result<PathBuf, ToolError> {
+    pub(crate) fn subfolder(&self, name: &str) -> Result<PathBuf, ToolError> {
         let path = self.path().join(name);
         fs::create_dir(&path).map_err(|error| ToolError::writing(&path, &error))?;
         Ok(path)
@@ -78,7 +78,7 @@ impl WorkFolder {
 }
 
 /// Returns the work folders in `parent` whose process has ended, each with its lock.
-pub(super) fn abandoned(parent: &Path, prefix: &str) -> Vec<(PathBuf, File)> {
+pub(crate) fn abandoned(parent: &Path, prefix: &str) -> Vec<(PathBuf, File)> {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     entries
         .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))

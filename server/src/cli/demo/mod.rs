@@ -16,10 +16,10 @@ use conclave_shared::{NodeStatus, Role};
 use self::clients::DemoClients;
 use self::node::{DemoNode, free_etcd_ports, free_ports};
 use self::relay::PeerRelay;
-use super::CommandResult;
-use super::child::{IsolatedProcess, Signal, Signals};
-use super::terminal::print_line;
-use crate::cli::tool::ToolError;
+use super::client::CommandResult;
+use super::client::child::{IsolatedProcess, Signal, Signals};
+use super::client::terminal::print_line;
+use crate::cli::client::tool::ToolError;
 use crate::config::image::is_in_image;
 use crate::platform::IS_WINDOWS;
 use crate::platform::terminal::Keyboard;
@@ -56,7 +56,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         .tempdir()
         .map_err(ToolError::system)?;
     if cfg!(debug_assertions) {
-        super::say(crate::cli::UNOPTIMISED);
+        super::client::say(crate::cli::UNOPTIMISED);
     }
     let first = free_ports()?;
     let first_etcd = flags.etcd.then(free_etcd_ports).transpose()?;
