@@ -37,8 +37,6 @@ pub mod discovery;
 pub mod etcd;
 pub mod events;
 pub mod formation;
-#[cfg(any(test, feature = "fuzzing"))]
-pub mod fuzzing;
 #[cfg(not(feature = "simulation"))]
 pub mod gateway;
 #[cfg(not(feature = "simulation"))]

@@ -22,7 +22,7 @@
 //! - [`campaign`]: runs client load under random faults and records the operation history.
 //! - [`linearizability`]: the checker of that history.
 //! - [`watch`]: watchers of change streams, and the checker of what they saw.
-//! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
+//! - [`wait`], [`spread`], [`report`] and [`settings`]: shared utilities.
 //!
 //! `tests/README.md` lists the common variables. The harness needs Linux for its network
 //! namespaces and for `/proc`. On other systems, this crate and its users are empty.
@@ -40,7 +40,6 @@ pub mod identity_provider;
 pub mod linearizability;
 pub mod load;
 pub mod python;
-pub mod random;
 pub mod report;
 pub mod secured;
 pub mod settings;
@@ -52,8 +51,8 @@ pub mod watch;
 
 pub use cluster::run::run_node;
 pub use cluster::{Cluster, Ports, TestNode};
+pub use conclave_random::Random;
 pub use faults::links::Links;
 pub use http::{Client, Request, Response};
 pub use load::Writers;
-pub use random::Random;
 pub use wait::{wait_closely_for, wait_for};

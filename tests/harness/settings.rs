@@ -5,12 +5,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::random::fresh_seed;
+pub use conclave_random::{SEED, seed, seeds};
 
-pub const SEED: &str = "CONCLAVE_TEST_SEED";
-/// The random seed of `cargo test` and CI.
-const USUAL_SEED: u64 = 1;
-const TIER: &str = "CONCLAVE_TEST_TIER";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
@@ -21,37 +17,6 @@ pub(crate) const MINIO: &str = "CONCLAVE_TEST_MINIO";
 pub(crate) const SEAWEEDFS: &str = "CONCLAVE_TEST_SEAWEEDFS";
 const OTHER_CLIENTS: &str = "CONCLAVE_TEST_CLIENTS";
 
-/// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
-/// fixed, except in the longer tiers or with `CONCLAVE_TEST_SEED`.
-///
-/// # Panics
-///
-/// The variable is neither a number nor `new`.
-#[must_use]
-pub fn seed() -> u64 {
-    seeds(&[USUAL_SEED])[0]
-}
-
-/// As [`seed`], for a test that has failed with some random seeds: these are its fixed seeds.
-///
-/// # Panics
-///
-/// As [`seed`].
-#[must_use]
-#[expect(clippy::print_stdout, reason = "the seed reproduces a failed run")]
-pub fn seeds(once_failed: &[u64]) -> Vec<u64> {
-    let seeds = match env::var(SEED).as_deref() {
-        Ok("new") => vec![fresh_seed()],
-        Ok(_) => Vec::from_iter(set(SEED)),
-        Err(_) if by_tier(false, true) => vec![fresh_seed()],
-        Err(_) => once_failed.to_vec(),
-    };
-    for seed in &seeds {
-        println!("{SEED}={seed}");
-    }
-    seeds
-}
-
 /// Returns `full` in the tier of that name, else `usual`.
 #[must_use]
 pub fn rounds(usual: usize, full: usize) -> usize {
@@ -61,21 +26,16 @@ pub fn rounds(usual: usize, full: usize) -> usize {
 /// Returns whether campaigns run at full length.
 #[must_use]
 pub fn is_full() -> bool {
-    tier() == "full"
+    conclave_random::by_tier(false, false, true)
 }
 
 /// Returns `ci` in the tier of that name, else `long`.
 pub fn by_tier<T>(ci: T, long: T) -> T {
-    if tier() == "ci" { ci } else { long }
-}
-
-fn tier() -> String {
-    let tier = env::var(TIER).unwrap_or_else(|_| "ci".to_owned());
-    assert!(
-        matches!(&*tier, "ci" | "long" | "full"),
-        "{TIER}=`{tier}` is not ci, long or full"
-    );
-    tier
+    if conclave_random::by_tier(true, false, false) {
+        ci
+    } else {
+        long
+    }
 }
 
 /// Returns the round trip in `CONCLAVE_TEST_RTT`, or zero.

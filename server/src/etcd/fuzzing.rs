@@ -95,3 +95,11 @@ fn apply((state, requests): &mut (State, Requests), index: u64, batch: Batch) {
         "a key changed twice"
     );
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_etcd_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("etcd", super::etcd);
+    }
+}

@@ -12,7 +12,7 @@ mod deadline;
 mod elections;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 mod grpc;
 mod http2;
 mod json;

@@ -5,9 +5,10 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use conclave_random::{Random, rounds};
+
 use super::*;
 use crate::runtime::clock;
-use crate::util::testing::{Xorshift, rounds};
 
 /// The simulated disk: the state that survives a crash.
 #[derive(Debug, Default)]
@@ -55,7 +56,7 @@ struct SeekerNode {
 }
 
 struct FormationSim {
-    random: Xorshift,
+    random: Random,
     nodes: Vec<SeekerNode>,
     group: Group,
     now: Instant,
@@ -93,7 +94,7 @@ impl FormationSim {
             round: Vec::new(),
             is_non_voter: false,
         });
-        let mut random = Xorshift::new(seed);
+        let mut random = Random::new(seed);
         let pace = [2, 20, 200][random.below(3)];
         Self {
             random,
@@ -297,7 +298,7 @@ impl FormationSim {
 /// Simulates a bootstrap with at most `2 × expect - 1` data directories, too few for two clusters,
 /// and checks that no second cluster forms.
 fn one_cluster(seed: u64) {
-    let mut random = Xorshift::new(seed.rotate_left(32));
+    let mut random = Random::new(seed.rotate_left(32));
     let expect = 2 + random.below(3);
     let count = expect + random.below(expect);
     let mut wipes = random.below(2 * expect - count);
@@ -334,18 +335,18 @@ fn one_cluster(seed: u64) {
 
 #[test]
 fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
-    let mut seeds = Xorshift::from_environment();
+    let mut seeds = Random::from_environment();
     for _ in 0..rounds(10_000) {
-        let seed = seeds.below(1 << 30) as u64 * 2;
+        let seed = seeds.number();
         one_cluster(seed);
     }
 }
 
 #[test]
 fn a_list_forms_one_cluster_and_never_another_while_one_has_data() {
-    let mut seeds = Xorshift::from_environment();
+    let mut seeds = Random::from_environment();
     for _ in 0..1_000 {
-        let seed = seeds.below(1 << 30) as u64 * 2;
+        let seed = seeds.number();
         let list = (0..3).map(|index| format!("n{index}:1")).collect();
         let mut world = FormationSim::new(seed, 3, Group::List(list));
         for _ in 0..world.below(1_000) {

@@ -1,5 +1,5 @@
 //! Checks arbitrary client input: nothing may panic, and every error must be `problem+json`. Used
-//! by [`crate::fuzzing`] and the random-input tests.
+//! by `tests/fuzz` and the random-input tests.
 
 use std::time::Duration;
 
@@ -155,4 +155,12 @@ pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
             <= body.len()),
         "{headers:?}"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_http_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("http", super::http);
+    }
 }

@@ -13,7 +13,7 @@ mod cors;
 mod dashboard;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 mod headers;
 mod health;
 mod index;

@@ -4,10 +4,10 @@
 
 use axum::body::Body;
 use bytes::Bytes;
+use conclave_random::Random;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use super::fuzzing::{answer, parse, starting};
-use crate::util::testing::Xorshift;
 
 const PIECES: [&str; 60] = [
     "/",
@@ -118,85 +118,81 @@ const BODIES: [&str; 12] = [
     "\u{0}\u{7f}",
 ];
 
-impl Xorshift {
-    fn joined(&mut self, most: usize) -> String {
-        (0..self.below(most + 1))
-            .map(|_| self.one(&PIECES))
-            .collect()
-    }
+fn joined(random: &mut Random, most: usize) -> String {
+    (0..random.below(most + 1))
+        .map(|_| random.pick(&PIECES))
+        .collect()
+}
 
-    fn headers(&mut self) -> HeaderMap {
-        let mut headers = HeaderMap::new();
-        for _ in 0..self.below(4) {
-            let name = HeaderName::from_static(self.one(&HEADERS));
-            let value = match self.below(4) {
-                0 => HeaderValue::from_bytes(&self.bytes(12)).ok(),
-                _ => HeaderValue::from_bytes(self.one(&VALUES).as_bytes()).ok(),
-            };
-            value.map(|value| headers.append(name, value));
-        }
-        headers
-    }
-
-    fn body(&mut self) -> Vec<u8> {
-        match self.below(3) {
-            0 => self.bytes(64),
-            _ => self.one(&BODIES).as_bytes().to_vec(),
-        }
-    }
-
-    fn request(&mut self) -> Option<Request<Body>> {
-        let methods = [
-            Method::GET,
-            Method::HEAD,
-            Method::PUT,
-            Method::POST,
-            Method::DELETE,
-            Method::PATCH,
-            Method::OPTIONS,
-            Method::CONNECT,
-        ];
-        let path = match self.below(4) {
-            0 => format!("/{}", self.joined(6)),
-            1 => format!("/api/keys/{}?{}", self.one(&PIECES), self.joined(5)),
-            2 => format!("/key/{}?{}", self.one(&PIECES), self.joined(4)),
-            _ => format!(
-                "/{}?{}&{}",
-                self.one(&PIECES),
-                self.one(&PIECES),
-                self.one(&PIECES)
-            ),
+fn headers(random: &mut Random) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    for _ in 0..random.below(4) {
+        let name = HeaderName::from_static(random.pick(&HEADERS));
+        let value = match random.below(4) {
+            0 => HeaderValue::from_bytes(&random.bytes(12)).ok(),
+            _ => HeaderValue::from_bytes(random.pick(&VALUES).as_bytes()).ok(),
         };
-        let method = methods[self.below(methods.len())].clone();
-        let mut request = Request::builder().method(method).uri(path);
-        *request.headers_mut()? = self.headers();
-        request.body(Body::from(self.body())).ok()
+        value.map(|value| headers.append(name, value));
     }
+    headers
+}
+
+fn body(random: &mut Random) -> Vec<u8> {
+    match random.below(3) {
+        0 => random.bytes(64),
+        _ => random.pick(&BODIES).as_bytes().to_vec(),
+    }
+}
+
+fn request(random: &mut Random) -> Option<Request<Body>> {
+    let methods = [
+        Method::GET,
+        Method::HEAD,
+        Method::PUT,
+        Method::POST,
+        Method::DELETE,
+        Method::PATCH,
+        Method::OPTIONS,
+        Method::CONNECT,
+    ];
+    let path = match random.below(4) {
+        0 => format!("/{}", joined(random, 6)),
+        1 => format!("/api/keys/{}?{}", random.pick(&PIECES), joined(random, 5)),
+        2 => format!("/key/{}?{}", random.pick(&PIECES), joined(random, 4)),
+        _ => format!(
+            "/{}?{}&{}",
+            random.pick(&PIECES),
+            random.pick(&PIECES),
+            random.pick(&PIECES)
+        ),
+    };
+    let method = methods[random.below(methods.len())].clone();
+    let mut request = Request::builder().method(method).uri(path);
+    *request.headers_mut()? = headers(random);
+    request.body(Body::from(body(random))).ok()
 }
 
 #[tokio::test]
 async fn no_request_panics_and_every_refusal_is_a_problem() {
-    const ONCE_FAILED: [u64; 1] = [7_758_703_976_840_148_528];
     let service = starting();
-    for mut random in Xorshift::each(&ONCE_FAILED) {
-        for _ in 0..20_000 {
-            if let Some(request) = random.request() {
-                answer(service.clone(), request).await;
-            }
+    let mut random = Random::from_environment();
+    for _ in 0..20_000 {
+        if let Some(request) = request(&mut random) {
+            answer(service.clone(), request).await;
         }
     }
 }
 
 #[test]
 fn no_text_makes_a_parser_panic() {
-    let mut random = Xorshift::from_environment();
+    let mut random = Random::from_environment();
     for _ in 0..50_000 {
-        let joined = random.joined(8);
+        let joined = joined(&mut random, 8);
         let bytes = random.bytes(40);
         let lossy = String::from_utf8_lossy(&bytes).into_owned();
         for text in [&joined, &lossy] {
-            let headers = random.headers();
-            parse(text, &headers, &Bytes::from(random.body()));
+            let headers = headers(&mut random);
+            parse(text, &headers, &Bytes::from(body(&mut random)));
         }
     }
 }

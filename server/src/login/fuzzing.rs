@@ -1,5 +1,5 @@
 //! Feeds arbitrary bytes to all that a log-in reads: the request, a provider's keys and claims, and
-//! the file. Used by [`crate::fuzzing`].
+//! the file. Used by `tests/fuzz`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -64,4 +64,12 @@ pub fn login(bytes: &[u8]) {
             assert!(split_login_name(&admitted.name).is_some(), "{admitted:?}");
         }
     });
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_login_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("login", super::login);
+    }
 }

@@ -10,7 +10,7 @@ mod command_redirect;
 mod error;
 mod file;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 mod keys;
 mod people;
 mod provider;

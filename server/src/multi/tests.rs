@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use conclave_random::{Random, by_tier, rounds};
 
 use super::exchange::{Frames, NextBatch, Outbox, SyncMessage};
 use super::recent::ViewWriter;
 use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy};
 use crate::runtime::clock;
 use crate::state::{TextKey, shared};
-use crate::util::testing::{Xorshift, by_tier, rounds};
 
 const SCHEDULES: u64 = 2_000;
 /// Number of schedules in the full tier.
@@ -24,11 +24,11 @@ const KEYS: [&str; 3] = ["x", "y", "z"];
 const START_MS: u64 = 10_000_000;
 
 /// Returns true with a probability of `chance` percent.
-fn percent(random: &mut Xorshift, chance: usize) -> bool {
+fn percent(random: &mut Random, chance: usize) -> bool {
     random.below(100) < chance
 }
 
-fn one<'a, T>(random: &mut Xorshift, of: &'a [T]) -> &'a T {
+fn one<'a, T>(random: &mut Random, of: &'a [T]) -> &'a T {
     &of[random.below(of.len())]
 }
 
@@ -50,7 +50,7 @@ struct MultiNode {
 }
 
 impl MultiNode {
-    fn new(random: &mut Xorshift, recent: usize) -> Self {
+    fn new(random: &mut Random, recent: usize) -> Self {
         Self {
             is_member: true,
             clock_ms: START_MS + [0, 0, 0, 3_600_000][random.below(4)],
@@ -128,7 +128,7 @@ struct TestLink {
 }
 
 struct MultiSim {
-    random: Xorshift,
+    random: Random,
     nodes: Vec<MultiNode>,
     links: Vec<TestLink>,
     journal: Vec<Arc<MultiChange>>,
@@ -142,7 +142,7 @@ struct MultiSim {
 
 impl MultiSim {
     fn new(seed: u64, recent: usize) -> Self {
-        let mut random = Xorshift::new(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) << 1);
+        let mut random = Random::new(seed);
         let count = 2 + random.below(4);
         let nodes = (0..count)
             .map(|_| MultiNode::new(&mut random, recent))

@@ -1,5 +1,5 @@
 //! Fuzz target for the peer protocol: any input must decode to a message or an error. See
-//! [`crate::fuzzing`].
+//! `tests/fuzz`.
 
 use bytes::BytesMut;
 use serde::Serialize;
@@ -64,7 +64,7 @@ fn same_again<T: Serialize + DeserializeOwned>(frame: &[u8]) {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::time::Duration;
 
@@ -207,7 +207,7 @@ pub(crate) mod tests {
         ]
     }
 
-    pub(crate) fn seeds() -> Vec<Seed> {
+    fn seeds() -> Vec<Seed> {
         let local = LocalNode {
             cluster: ClusterId([7; 16]),
             id: 1,
@@ -299,5 +299,15 @@ pub(crate) mod tests {
         let deep = [&nested[..at], &vec![nested[at]; 1 << 20], &plain[at..]].concat();
         assert!(decode::<ReplyFrame>(&BytesMut::from(&*deep)).is_err());
         assert!(decode::<ReplyFrame>(&BytesMut::from(&*nested)).is_ok());
+    }
+
+    #[test]
+    fn no_peer_frame_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("peer_frame", super::peer_frame);
+    }
+
+    #[test]
+    fn the_seeds_are_what_this_version_writes() {
+        conclave_random::fuzzing::assert_corpus_is("peer_frame", &seeds());
     }
 }

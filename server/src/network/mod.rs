@@ -19,7 +19,7 @@ mod accept;
 mod dial;
 mod failure;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
+pub mod fuzzing;
 mod multi;
 mod peek;
 mod raft;

@@ -1,5 +1,5 @@
 //! Fuzz targets for stored data: any input must give a value or an error. Used by
-//! [`crate::fuzzing`].
+//! `tests/fuzz`.
 
 use std::fmt::Debug;
 use std::io;
@@ -118,7 +118,7 @@ fn correct_checksums(bytes: &mut [u8]) {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use bytes::Bytes;
@@ -253,7 +253,7 @@ pub(crate) mod tests {
         runtime.enable_all().build().unwrap().block_on(future)
     }
 
-    pub(crate) fn log_seeds() -> Vec<Seed> {
+    fn log_seeds() -> Vec<Seed> {
         let mut guarded = command(7, transaction());
         if let Payload::Normal(command) = &mut guarded {
             Arc::make_mut(command).guard = Some(Guard {
@@ -287,7 +287,7 @@ pub(crate) mod tests {
         bytes
     }
 
-    pub(crate) fn snapshot_seeds() -> Vec<Seed> {
+    fn snapshot_seeds() -> Vec<Seed> {
         let first = kinds().into_iter().take(2).collect();
         vec![
             ("kinds", block_on(snapshot_of(kinds()))),
@@ -321,5 +321,21 @@ pub(crate) mod tests {
         assert!(file(&bytes).verify().is_err());
         correct_checksums(&mut bytes);
         file(&bytes).verify().unwrap();
+    }
+
+    #[test]
+    fn no_log_entry_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("log_entry", super::log_entry);
+    }
+
+    #[test]
+    fn no_snapshot_input_causes_a_panic() {
+        conclave_random::fuzzing::assert_survives("snapshot", super::snapshot);
+    }
+
+    #[test]
+    fn the_seeds_are_what_this_version_writes() {
+        conclave_random::fuzzing::assert_corpus_is("log_entry", &log_seeds());
+        conclave_random::fuzzing::assert_corpus_is("snapshot", &snapshot_seeds());
     }
 }

@@ -8,8 +8,6 @@ pub(crate) mod floor_file;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;
 pub(crate) mod shell;
-#[cfg(test)]
-pub(crate) mod testing;
 pub(crate) mod text;
 pub mod token_keys;
 #[cfg(not(feature = "simulation"))]

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use conclave_client::{Conclave, StreamExt as _, Update};
 use conclave_tests::Cluster;
+use conclave_tests::Random;
 use conclave_tests::cluster::conclave;
-use conclave_tests::random::Random;
 use conclave_tests::report::measured;
 use conclave_tests::settings;
 use tokio::process::{Child, Command};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use conclave_random::Random;
+
 use crate::linearizability::{CallEnd, CallResult};
-use crate::random::Random;
 
 /// Keys in use at a time.
 const KEYS: usize = 10;

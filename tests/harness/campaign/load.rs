@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use tokio::task::JoinHandle;
 
 use super::dialect::Dialect;
 use super::keys::{KeyPool, Ticket};
 use super::worker::Worker;
 use crate::linearizability::{Call, CallEnd, CallHistory, Stopwatch};
-use crate::random::Random;
 use crate::wait::before_retry;
 
 /// A client switches nodes after about this many operations, even without a failure.

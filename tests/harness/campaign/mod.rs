@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 
 use crate::faults::plan::Class;
 use crate::linearizability::{self, CallHistory, Counts, SearchLimits};
-use crate::random::Random;
 use chaos::FaultPeriod;
+use conclave_random::Random;
 pub use dialect::{Dialect, classify};
 use load::{Load, LoadPlan};
 pub use nemesis::{NODE_FAULTS, Nemesis, schedule};

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
+
 use super::chaos::FaultPeriod;
 use super::system::System;
 use crate::faults::link_faults::{self, CutShape};
 use crate::faults::plan::{Class, Fault, Schedule};
-use crate::random::Random;
 use crate::wait;
 
 /// The time just after a fault, in which defects are most likely to show.

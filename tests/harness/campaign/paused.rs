@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use conclave_random::{Random, fresh_seed};
 use tokio::sync::Barrier;
 
 use super::load::joined;
@@ -15,7 +16,6 @@ use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::hold_back;
 use crate::faults::links::Links;
 use crate::linearizability::{Call, CallEnd, CallHistory, Counts, Stopwatch};
-use crate::random::{Random, fresh_seed};
 use crate::wait::{self, before_retry, wait_for};
 
 /// Number of continuous readers, and also of readers that send one late read.

@@ -2,11 +2,11 @@
 //!
 //! Calls and answers have ranks instead of revisions: the first change has rank 2, the next rank 3.
 
+use conclave_random::Random;
 use serde_json::{Value, json};
 
 use super::JsonClient;
 use super::json::{encode, number};
-use crate::random::Random;
 
 /// At most twelve, because etcd's sort is stable only up to that length.
 const KEYS: [&str; 8] = ["/a", "/a/1", "/a/2", "/b", "a", "a/é", "b", "c"];

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
+
 use super::links::Links;
 use super::plan::Fault;
-use crate::random::Random;
 use crate::wait;
 
 /// Longest delay of a slow link, milliseconds per direction.

@@ -1,11 +1,11 @@
 //! Tests the checker on fixed histories, and against a brute-force oracle and a second checker.
 
+use conclave_random::Random;
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::Action;
 use todc_utils::specifications::Specification;
 
 use super::*;
-use crate::random::Random;
 use crate::settings;
 
 fn operation(times: (u64, u64), call: Call, answer: CallResult) -> ClientOp {

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use conclave_random::Random;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
 use crate::cluster::TestNode;
 use crate::http::{Client, Request, Response, SendFailure};
 use crate::load::repeats::under;
-use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
 
 /// Client timeout. It is shorter than the node's, so clients time out while their writes are in

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_random::Random;
 use tokio::task::JoinHandle;
 
 use crate::cluster::{Cluster, TestNode};
 use crate::http::{Client, Request};
-use crate::random::Random;
 use crate::wait::{before_retry, wait_for};
 
 /// Response timeout.

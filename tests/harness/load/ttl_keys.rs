@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use tokio::task::JoinSet;
 
 use crate::http::{Client, Request};
-use crate::random::Random;
 use crate::wait;
 
 /// How long a key may outlive its TTL, excluding time without a leader.

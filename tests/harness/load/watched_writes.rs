@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use conclave_random::Random;
 use serde_json::{Map, Value};
 use tokio::task::JoinHandle;
 
 use crate::cluster::TestNode;
 use crate::http::{Client, Request, Response, SendFailure};
-use crate::random::Random;
 use crate::wait::{self, before_retry, wait_for};
 use crate::watch::WriteIntent;
 

@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use conclave_random::{Random, fresh_seed};
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
 use crate::cluster::TestNode;
 use crate::http::{Client, Request, Response, SendFailure};
-use crate::random::{Random, fresh_seed};
 use crate::wait::{before_retry, pass, wait_for};
 
 /// Keys per folder (key prefix). This many fit in one page of a listing and in one recursive

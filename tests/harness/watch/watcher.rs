@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -12,7 +13,6 @@ use super::stream::{ChangeStream, WatchItem, WatchResponse};
 use crate::campaign::Dialect;
 use crate::etcd;
 use crate::http::{Client, Request};
-use crate::random::Random;
 use crate::sse::Subscription;
 use crate::wait::{self, before_retry, wait_for};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use conclave_client::{Conclave, Record, StreamExt as _, Update};
+use conclave_tests::Random;
 use conclave_tests::api::leases::{HOUR_MS, grant};
-use conclave_tests::random::Random;
 use conclave_tests::{Cluster, settings};
 use serde_json::{Value, json};
 

@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use conclave_random::Random;
+
 use super::*;
 use crate::state::Span;
-use crate::util::testing::Xorshift;
 
-fn name(random: &mut Xorshift) -> String {
+fn name(random: &mut Random) -> String {
     (0..=random.below(4))
         .map(|_| ["a", "b", "/", "\0", "é"][random.below(5)])
         .collect()
 }
 
-fn filter(random: &mut Xorshift) -> Filter {
+fn filter(random: &mut Random) -> Filter {
     let kinds = &ChangeKind::ALL[random.below(2)..];
     let (start, end) = (name(random).into(), Some(name(random).into()));
     let span = match random.below(5) {
@@ -30,7 +31,7 @@ fn filter(random: &mut Xorshift) -> Filter {
 #[test]
 fn a_change_wakes_exactly_the_watches_that_it_matches() {
     let (events, woken) = (Events::default(), Arc::default());
-    let (mut random, mut watches) = (Xorshift::new(7), BTreeMap::new());
+    let (mut random, mut watches) = (Random::new(7), BTreeMap::new());
     for revision in 1..600 {
         let (id, filter) = (random.below(150) as i64, filter(&mut random));
         watches.insert(

@@ -1,6 +1,6 @@
 //! The page limit of queries, and the conversion of format 2.
 
-use super::{ALL, HistoryDir, HistoryModel, OWNER, Xorshift, assert_answers};
+use super::{ALL, HistoryDir, HistoryModel, OWNER, Random, assert_answers};
 use crate::events::{ChangeKind, Events};
 use crate::history::page;
 use crate::history::trim::TrimBacklog;
@@ -77,7 +77,7 @@ fn format_2_gets_the_new_marker_at_once_and_loses_its_entries_of_deleted_keys_la
         [TrimBacklog::Some, TrimBacklog::Some, TrimBacklog::Nothing]
     );
     assert_eq!(store.index.first(from, to).unwrap(), None);
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 }
 
 #[tokio::test]

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::{ALL, HistoryDir, HistoryModel, OWNER, Xorshift, assert_answers, taken};
+use conclave_random::rounds;
+
+use super::{ALL, HistoryDir, HistoryModel, OWNER, Random, assert_answers, taken};
 use crate::events::Archive;
 use crate::history::{History, HistoryError, Limits, page};
-use crate::util::testing::rounds;
 
 #[test]
 fn another_cluster_and_another_format_are_set_aside() {
@@ -33,7 +34,7 @@ fn another_cluster_and_another_format_are_set_aside() {
 }
 
 /// Damages the files of a closed history; returns what was done.
-fn damage(folder: &Path, random: &mut Xorshift) -> String {
+fn damage(folder: &Path, random: &mut Random) -> String {
     let folders = [folder.to_owned(), folder.join("pages")];
     let entries = folders.iter().flat_map(|it| fs::read_dir(it).unwrap());
     let mut files: Vec<_> = entries
@@ -74,7 +75,7 @@ fn damage(folder: &Path, random: &mut Xorshift) -> String {
 
 #[test]
 fn damage_is_never_served_and_ends_with_a_usable_history() {
-    let mut random = Xorshift::from_environment();
+    let mut random = Random::from_environment();
     let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     for _ in 0..1_500 {
@@ -151,7 +152,7 @@ fn pages_that_are_lost_are_damage() {
     let history = dir.open(ALL);
     assert_eq!(dir.set_aside(), [""; 0]);
     assert!(history.floor() > 0 && taken(&history) == world.revision);
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
     drop(history);
     // Trimming never deletes a later segment, so this counts as damage.
     fs::remove_file(&paths[2]).unwrap();

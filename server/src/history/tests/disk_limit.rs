@@ -66,7 +66,7 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_stay() {
     let oldest = pages.iter().find(|it| it.position.segment == segment);
     assert_eq!(history.floor(), oldest.unwrap().header.after);
     assert!(history.stats().unwrap().revisions >= REVISIONS);
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
     history.yield_to_writes(move |spare, _| Some(spare.saturating_sub(*seen.lock())));
     history.0.free_space();
     assert!((4 << 20..=7 << 20).contains(&store.segments.size()));
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 
     *allowed.lock() = 0;
     history.0.free_space();
@@ -87,7 +87,7 @@ fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
         (0, world.revision)
     );
     let crashed = dir.crash();
-    assert_answers(&world, &crashed.open(LIMITS), &mut Xorshift::new(2));
+    assert_answers(&world, &crashed.open(LIMITS), &mut Random::new(2));
     assert_eq!(crashed.set_aside(), [""; 0]);
 
     *allowed.lock() = u64::MAX;
@@ -96,7 +96,7 @@ fn the_newest_revisions_yield_as_far_as_writes_need_their_space() {
     history.0.take(floor, &world.entries(floor));
     history.0.sync().unwrap();
     assert_eq!(history.floor(), floor);
-    assert_answers(&world, &history, &mut Xorshift::new(3));
+    assert_answers(&world, &history, &mut Random::new(3));
 }
 
 #[test]
@@ -137,11 +137,11 @@ async fn a_full_disk_is_freed_without_a_write_to_the_index() {
         .unwrap();
     drop(recording);
     assert_eq!(page::next(&store.index, 0).unwrap().unwrap().first, 1);
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 
     // The entries of deleted segments harm no start, and go once there is room.
     let crashed = dir.crash();
-    assert_answers(&world, &crashed.open(LIMITS), &mut Xorshift::new(2));
+    assert_answers(&world, &crashed.open(LIMITS), &mut Random::new(2));
     assert_eq!(crashed.set_aside(), [""; 0]);
     history.0.trim_more();
     let oldest = page::next(&store.index, 0).unwrap().unwrap();

@@ -22,7 +22,7 @@ use crate::events::{
     Archive, ChangeKind, ChangeSearch, EventBatch, Events, Filter, MissingChanges,
 };
 use crate::state::ChangeSet;
-use crate::util::testing::Xorshift;
+use conclave_random::Random;
 use world::HistoryModel;
 
 const OWNER: &str = "cluster";
@@ -109,7 +109,7 @@ fn read_all(history: &History, bytes: usize) -> Vec<ChangeSet> {
 }
 
 /// Compares every query result with the model.
-fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift) {
+fn assert_answers(world: &HistoryModel, history: &History, random: &mut Random) {
     let floor = history.floor();
     let kept: Vec<_> = world
         .sets
@@ -181,7 +181,7 @@ fn assert_values(
     history: &History,
     key: &str,
     versions: &[Version],
-    random: &mut Xorshift,
+    random: &mut Random,
 ) {
     let (floor, current) = (history.floor(), world.keys.get(key));
     let somewhere = (0..200).map(|_| random.below(world.revision as usize + 5) as u64);
@@ -205,7 +205,7 @@ fn assert_values(
 
 #[test]
 fn random_changes_read_back_through_restarts_and_crashes() {
-    let mut random = Xorshift::from_environment();
+    let mut random = Random::from_environment();
     let tight = Limits {
         revisions: 150,
         ..ALL
@@ -263,7 +263,7 @@ fn random_changes_read_back_through_restarts_and_crashes() {
 
 #[test]
 fn memory_answers_like_the_disk() {
-    let mut random = Xorshift::from_environment();
+    let mut random = Random::from_environment();
     let limits = Limits {
         bytes: 300_000,
         ..ALL
@@ -355,7 +355,7 @@ fn a_gap_drops_what_is_older_for_good() {
     history.0.take(floor, &world.entries(floor));
     let check = |history: &History| {
         assert_eq!((history.floor(), taken(history)), (floor, world.revision));
-        let mut random = Xorshift::new(1);
+        let mut random = Random::new(1);
         assert_answers(&world, history, &mut random);
         assert!(history.read(floor - 1, 1 << 20).unwrap().is_empty());
         assert_eq!(history.stats().unwrap().revisions, 10);
@@ -387,7 +387,7 @@ fn what_is_too_old_or_too_much_goes() {
     history.0.take(0, &world.entries(0));
     history.0.save();
     assert!((90..=100).contains(&history.floor()), "{history:?}");
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 
     world.wall_ms += 91 * 24 * 3600 * 1000;
     world.puts("b", 500, 50);
@@ -424,7 +424,7 @@ fn the_disk_holds_little_more_than_what_is_kept() {
         assert!(size <= (1 << 20) + 2 * limits.segment_bytes(), "{size}");
     }
     assert!(history.floor() > 2_000, "{history:?}");
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 }
 
 #[test]
@@ -445,7 +445,7 @@ fn a_crash_keeps_what_was_made_durable() {
         assert_eq!((again.floor(), taken(&again)), (0, durable));
         // Log replay restores the rest.
         again.0.take(0, &world.entries(durable - 10));
-        assert_answers(&world, &again, &mut Xorshift::new(1));
+        assert_answers(&world, &again, &mut Random::new(1));
     }
 }
 

@@ -10,12 +10,12 @@ use crate::runtime;
 fn revisions_that_the_log_has_lost_may_come_again_with_other_changes() {
     for seed in (1..20).step_by(2) {
         let [mut lost, mut kept] = [seed; 2].map(|seed| {
-            let (mut world, mut random) = (HistoryModel::new(), Xorshift::new(seed));
+            let (mut world, mut random) = (HistoryModel::new(), Random::new(seed));
             (0..100).for_each(|_| world.random_change(&mut random));
             world
         });
         let (dir, log_end, mut random) =
-            (HistoryDir::new(), kept.revision, Xorshift::new(seed + 100));
+            (HistoryDir::new(), kept.revision, Random::new(seed + 100));
         // A clock that goes back removes times of earlier revisions from the index.
         lost.wall_ms += 100_000;
         for _ in 0..50 {
@@ -47,7 +47,7 @@ fn a_history_that_was_trimmed_whole_goes_on_and_stays_trimmed() {
 
     let history = dir.open(ALL);
     assert_eq!((history.floor(), taken(&history)), (100, 110));
-    assert_answers(&world, &history, &mut Xorshift::new(1));
+    assert_answers(&world, &history, &mut Random::new(1));
 }
 
 #[tokio::test]

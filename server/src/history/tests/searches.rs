@@ -91,7 +91,7 @@ fn a_scan_that_trimming_overtakes_names_the_oldest_revision_that_it_has_read() {
     assert_eq!((end.next, end.oldest), (None, 8));
 }
 
-pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &mut Xorshift) {
+pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &mut Random) {
     let (floor, last) = (history.floor(), taken(history));
     let (events, present) = (Events::default(), state_at(world, last));
     events.attach(Arc::new(history.clone()));
@@ -163,7 +163,7 @@ pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &
 }
 
 /// Writes and deletes 1,500 keys several times, in revisions of all sizes.
-fn busy_world(random: &mut Xorshift) -> HistoryModel {
+fn busy_world(random: &mut Random) -> HistoryModel {
     let (mut world, mut next) = (HistoryModel::new(), 0);
     while next < 5_000 {
         world.random_change(random);
@@ -195,7 +195,7 @@ fn overwrite(dir: &HistoryDir, offset: u64, bytes: usize) {
 
 #[test]
 fn missing_and_damaged_runs_are_scanned_and_rebuilt() {
-    let (dir, mut random) = (HistoryDir::new(), Xorshift::new(3));
+    let (dir, mut random) = (HistoryDir::new(), Random::new(3));
     let (world, history) = (busy_world(&mut random), dir.open(ALL));
     history.0.take(0, &world.entries(0));
     assert!(!history.0.index_older_pages());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use conclave_random::Random;
 use conclave_shared::MemberAddress;
 
 use crate::events::{ChangeKind, RingEntry};
@@ -11,7 +12,6 @@ use crate::state::{
     Change, ChangeSet, ClaimChange, Expiry, Key, Labels, LockChangeKind, LockLimit, LockName,
     Record, Stamps,
 };
-use crate::util::testing::Xorshift;
 
 /// Every change that a state machine would have produced, from the first revision.
 #[derive(Default)]
@@ -88,7 +88,7 @@ impl HistoryModel {
         }
     }
 
-    pub(super) fn random_change(&mut self, random: &mut Xorshift) {
+    pub(super) fn random_change(&mut self, random: &mut Random) {
         self.revision += random.below(3) as u64;
         match random.below(40) {
             0 => self.wall_ms -= random.below(20_000) as u64,

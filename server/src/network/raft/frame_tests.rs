@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_random::{Random, rounds};
 use conclave_shared::limits;
 use openraft::RaftLogReader as _;
 use openraft::raft::AppendEntriesRequest;
@@ -16,7 +17,6 @@ use crate::state::{
     TxnOp,
 };
 use crate::storage::Storage;
-use crate::util::testing::{Xorshift, rounds};
 
 const KINDS: usize = 5;
 /// Limit of a run of equal commands; above the number of entries in one request.
@@ -48,7 +48,7 @@ fn transaction(puts: usize, value_bytes: usize) -> Op {
 }
 
 /// Returns an operation at the limits. Most kinds have their bytes outside keys and values.
-fn operation(kind: usize, random: &mut Xorshift) -> Op {
+fn operation(kind: usize, random: &mut Random) -> Op {
     match kind {
         0 => transaction(limits::OPS_PER_REQUEST, random.below(8)),
         1 => {
@@ -83,7 +83,7 @@ fn operation(kind: usize, random: &mut Xorshift) -> Op {
 }
 
 /// Returns a run of each kind, in random order. Each run is larger than a frame, if it can be.
-fn random_log(random: &mut Xorshift) -> Vec<Entry> {
+fn random_log(random: &mut Random) -> Vec<Entry> {
     let (mut kinds, mut payloads) = (Vec::from_iter(0..KINDS), Vec::new());
     while !kinds.is_empty() {
         let command = Command {
@@ -108,7 +108,7 @@ fn random_log(random: &mut Xorshift) -> Vec<Entry> {
 
 #[tokio::test]
 async fn no_sequence_of_commands_gives_a_frame_that_cannot_be_sent() {
-    let mut random = Xorshift::from_environment();
+    let mut random = Random::from_environment();
     for _ in 0..rounds(15) {
         let (mut log, entries) = (Storage::in_memory().log, random_log(&mut random));
         let (mut next, end) = (0, entries.len() as u64);

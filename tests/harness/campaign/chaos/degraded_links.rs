@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use conclave_random::Random;
+
 use super::liveness::MAX_PAUSE;
 use super::stage::ChaosRig;
 use crate::faults::go_on::wait_served_under_load;
@@ -9,7 +11,6 @@ use crate::faults::link_faults;
 use crate::faults::links::DialRule;
 use crate::faults::plan::{Class, Fault};
 use crate::http::Request;
-use crate::random::Random;
 use crate::wait;
 
 /// A throttled link carries `LEAST_RATE` bytes per second, plus a random part of `MORE_RATE`.

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
+
 use super::stage::ChaosRig;
 use crate::faults::clocks::shows;
 use crate::faults::plan::{Class, Fault, within};
-use crate::random::Random;
 use crate::wait::{self, before_retry};
 
 /// Shortest and longest sync of a slow disk, in milliseconds.

@@ -4,13 +4,13 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use serde_json::Value;
 
 use super::stage::ChaosRig;
 use crate::cluster::Ports;
 use crate::faults::plan::Fault;
 use crate::http::Request;
-use crate::random::Random;
 use crate::wait::{self, before_retry};
 
 /// Number of nodes that are never wiped.

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use conclave_random::Random;
+
 use crate::faults::plan::{Class, Fault, Schedule};
-use crate::random::Random;
 
 /// A sequence of faults that runs in parallel with the other tracks.
 #[derive(Debug)]

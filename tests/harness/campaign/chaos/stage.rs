@@ -8,6 +8,7 @@ use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
@@ -22,7 +23,6 @@ use crate::faults::links::Links;
 use crate::faults::plan::{Class, Fault, shuffle};
 use crate::faults::stalled_disk::StalledDisk;
 use crate::http::Request;
-use crate::random::Random;
 use crate::wait::{self, before_retry};
 
 /// Timeout for finding a leader; allows for an election during other faults.

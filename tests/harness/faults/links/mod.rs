@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::cluster::Ports;
-use crate::random::Random;
+use conclave_random::Random;
 pub use echo::measure_round_trip;
 use link::Shares;
 use live::LiveConnections;

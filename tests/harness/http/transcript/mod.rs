@@ -26,11 +26,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use conclave_random::Random;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::http::{Client, Request, split_url};
-use crate::random::Random;
 
 pub use streaming::Streaming;
 

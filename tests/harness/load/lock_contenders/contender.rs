@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use conclave_random::Random;
 use serde_json::{Value, json};
 
 use super::Contest;
 use super::entry::{ContenderAction, ContenderEntry, now};
 use crate::http::{Client, Request, Response, SendFailure};
-use crate::random::Random;
 use crate::wait::{self, before_retry};
 
 /// Response timeout, which includes the time that the server waits for the lock.

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use conclave_random::Random;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
@@ -23,7 +24,6 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::cluster::conclave;
-use crate::random::Random;
 use crate::secured::secret_at;
 use crate::settings;
 use crate::wait::{self, wait_for};

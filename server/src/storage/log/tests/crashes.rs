@@ -1,11 +1,12 @@
 //! After a kill or a power cut at any step, the log opens with all that was acknowledged.
 
+use conclave_random::rounds;
+
 use super::disk::{DiskCall, IS_NEARLY_FULL, ModelDisk, calls_of, drop_syncs_of};
 use super::*;
 use crate::storage::cut_marker;
 use crate::storage::log::files::{SECTOR_BYTES, name_of, start_of};
 use crate::storage::log::torn_end::{is_torn, used_length};
-use crate::util::testing::rounds;
 
 /// Power cuts that are tried after each call to the file system.
 const CUTS_PER_CALL: usize = 3;
@@ -25,7 +26,7 @@ struct CrashRun<'a> {
     disk: ModelDisk,
     /// What was acknowledged, and then the log after each record that was written since.
     allowed: Vec<LogModel>,
-    random: &'a mut Xorshift,
+    random: &'a mut Random,
 }
 
 enum LifeEnd {
@@ -176,7 +177,7 @@ fn unstarted_files() -> FirstState {
 }
 
 /// Only such a mark can tear, and few random stops write one.
-fn stop_with_a_mark_in_two_sectors(random: &mut Xorshift) -> Result<(), LifeEnd> {
+fn stop_with_a_mark_in_two_sectors(random: &mut Random) -> Result<(), LifeEnd> {
     IS_NEARLY_FULL.set(false);
     let folder = scratch();
     let mut log = open(folder.path()).unwrap();

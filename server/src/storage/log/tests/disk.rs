@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::Location;
 use std::path::Path;
 
+use conclave_random::Random;
+
 use super::FolderImage;
 use super::sync_sites::SyncSite;
 use crate::storage::log::files::SECTOR_BYTES;
-use crate::util::testing::Xorshift;
 
 #[derive(Debug, Clone)]
 pub(in crate::storage::log) enum DiskCall {
@@ -95,7 +96,7 @@ impl ModelFile {
         self.versions.push(bytes);
     }
 
-    fn after_power_cut(&self, random: &mut Xorshift) -> Vec<u8> {
+    fn after_power_cut(&self, random: &mut Random) -> Vec<u8> {
         if let Some(from) = self.appended_from {
             let mut bytes = self.current();
             bytes.truncate(from + random.below(bytes.len().saturating_sub(from) + 1));
@@ -182,7 +183,7 @@ impl ModelDisk {
             .collect()
     }
 
-    pub(super) fn after_power_cut(&self, random: &mut Xorshift) -> FolderImage {
+    pub(super) fn after_power_cut(&self, random: &mut Random) -> FolderImage {
         let mut image = FolderImage::new();
         if !self.is_parent_synced && random.below(2) == 0 {
             return image;

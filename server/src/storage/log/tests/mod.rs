@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use conclave_random::Random;
 use tempfile::TempDir;
 
 use super::files::LogFolder;
@@ -25,7 +26,6 @@ use super::{deletion, index};
 use crate::raft::{Entry, Vote};
 use crate::storage::fuzzing::scratch;
 use crate::storage::tests::{entries, id};
-use crate::util::testing::Xorshift;
 
 const SMALL: FileLimits = FileLimits {
     bytes: 6_144,
@@ -63,7 +63,7 @@ impl LogModel {
     }
 
     /// Applies and returns random records that Raft could write next.
-    fn next_group(&mut self, random: &mut Xorshift) -> Vec<LogRecord> {
+    fn next_group(&mut self, random: &mut Random) -> Vec<LogRecord> {
         let group = (0..=random.below(4)).map(|_| {
             let record = self.random_record(random);
             self.apply(&record);
@@ -72,7 +72,7 @@ impl LogModel {
         group.collect()
     }
 
-    fn random_record(&self, random: &mut Xorshift) -> LogRecord {
+    fn random_record(&self, random: &mut Random) -> LogRecord {
         let LogSummary { vote, bounds } = self.summary;
         let term = vote.map_or(0, |vote| vote.leader_id.term);
         let any = self
@@ -93,8 +93,8 @@ impl LogModel {
     }
 }
 
-fn random() -> Xorshift {
-    Xorshift::from_environment()
+fn random() -> Random {
+    Random::from_environment()
 }
 
 fn entry(term: u64, index: u64, bytes: usize) -> LogRecord {

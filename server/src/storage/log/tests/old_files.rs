@@ -60,7 +60,7 @@ fn log_model(
 }
 
 /// Checks that the files open as `model`, and that further groups can be written after them.
-fn assert_continues(image: &FolderImage, mut model: LogModel, random: &mut Xorshift) {
+fn assert_continues(image: &FolderImage, mut model: LogModel, random: &mut Random) {
     let folder = folder_with(image);
     let mut log = open(folder.path()).unwrap();
     assert_eq!(LogModel::of(&log), model);

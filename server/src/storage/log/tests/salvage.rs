@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use conclave_random::rounds;
+
 use super::*;
 use crate::storage::log::cut_at_damage;
 use crate::storage::log::files::SECTOR_BYTES;
-use crate::util::testing::rounds;
 
 fn closed_log(groups: impl IntoIterator<Item = Vec<LogRecord>>) -> FolderImage {
     let folder = scratch();

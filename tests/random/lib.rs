@@ -1,6 +1,11 @@
-//! A small random number generator that gives the same numbers for the same seed on every machine.
+//! The random number generator of all tests, with their seeds and their numbers of rounds.
+//!
+//! A seed gives the same numbers on every machine, and after every update of a dependency.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+pub mod fuzzing;
+mod settings;
+
+pub use settings::{SEED, by_tier, fresh_seed, rounds, seed, seeds};
 
 /// `SplitMix64` (Steele, Lea and Flood 2014): enough for test data, never for secrets.
 #[derive(Debug, Clone)]
@@ -11,6 +16,12 @@ impl Random {
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
+    }
+
+    /// Creates a generator from the test's [`seed`].
+    #[must_use]
+    pub fn from_environment() -> Self {
+        Self::new(seed())
     }
 
     /// Returns the next number.
@@ -55,13 +66,6 @@ impl Random {
             .map(|_| self.number().to_le_bytes()[0])
             .collect()
     }
-}
-
-/// Returns a seed that differs between runs, even for processes that start at the same moment.
-pub(crate) fn fresh_seed() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let nanos = since.map_or(0, |time| time.subsec_nanos());
-    (u64::from(std::process::id()) << 32) | u64::from(nanos)
 }
 
 #[cfg(test)]
