@@ -1,7 +1,7 @@
 //! A client for a Conclave cluster.
 //!
 #![doc = include_str!("../README.md")]
-#![warn(missing_docs)]
+#![warn(missing_debug_implementations, missing_docs)]
 
 mod address;
 mod binary_key;

@@ -1,7 +1,7 @@
-//! Embeds the built dashboard as a table of bytes for `http::dashboard`. The files come from `dashboard/`, which is part
+//! Embeds the built dashboard as a table of bytes for `http::dashboard`. The files come from `server/dashboard`, which is part
 //! of the source, or from the folder that `CONCLAVE_UI_DIST` names.
 //!
-//! `dashboard/` has only a brotli copy of most files. The gzip copies are made here, because browsers accept brotli only
+//! `server/dashboard` has only a brotli copy of most files. The gzip copies are made here, because browsers accept brotli only
 //! over HTTPS and from `localhost`.
 
 #![expect(
@@ -28,16 +28,10 @@ const FOLDER: &str = "CONCLAVE_UI_DIST";
 const PAGE: &str = "index.html";
 
 fn main() -> Result<()> {
-    // The main thread gets the 8 MiB that it has on Unix. Windows gives it only 1 or 2 MiB.
-    match env::var("TARGET")?.split_once("-windows-") {
-        Some((_, "msvc")) => println!("cargo::rustc-link-arg-bins=/STACK:8388608"),
-        Some(_) => println!("cargo::rustc-link-arg-bins=-Wl,--stack,8388608"),
-        None => {}
-    }
     let manifest = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").context("not under cargo")?);
     let out = PathBuf::from(env::var_os("OUT_DIR").context("not under cargo")?);
     let folder = env::var_os(FOLDER).filter(|folder| !folder.is_empty());
-    let folder = folder.map_or_else(|| manifest.join("dashboard"), PathBuf::from);
+    let folder = folder.map_or_else(|| manifest.join("../dashboard"), PathBuf::from);
     println!("cargo::rerun-if-env-changed={FOLDER}");
     println!("cargo::rerun-if-changed={}", folder.display());
     println!("cargo::rerun-if-changed=build.rs");

@@ -1,72 +1,30 @@
-//! One Conclave node.
+//! The program: it reads the settings, gives a node its identity, and connects the crates below this
+//! folder. It also has the peer protocol, and the tools that work on a data directory.
 //!
-//! ```text
-//! client ─ HTTP ─► http/                listener, limits, extractors, request id
-//!                   └► http/api, compat wire shape ⇄ domain request; translates, never decides
-//!                          ▼
-//!                  gateway/             permissions · read-only · shutdown
-//!                          ▼
-//!                  node/                validate · read level · local or forward
-//!                   ├ read  ──────────► wait until the level's promise holds ──► frozen state
-//!                   ├ write ─► Command ─► raft ─┐ replicated, durable on a quorum
-//!                   └ forward ─► network/ ─► the leader's node/
-//!                          ▼
-//!                  storage/state_machine        apply a batch, publish the view, answer
-//!                          │ calls       └ changes ─► events/ ─► watchers, history/
-//!                          ▼
-//!                  crate conclave-state         PURE: apply(index, &Command) -> Applied
-//! ```
+//! | module | owns |
+//! |---|---|
+//! | `cli` | the arguments, the exit codes, and tools such as `restore` and `doctor` |
+//! | `config` | a node's flags, environment and file; a setting is a field of `config/cli.rs` |
+//! | `app` | the order of start and stop, the ports, the data directory and the log lines |
+//! | `identity` | a node's identity: `bootstrap/` gets it into a cluster, `rejoin/` gives it a new one, `leaderless.rs` serves it without a leader, and `second_cluster.rs` suspends it |
+//! | `running` | starts and stops Raft, the node and their tasks for one identity |
+//! | `network` | the peer protocol. It implements and calls the traits in `conclave_core::node::peer` |
+//! | `discovery` | multicast DNS |
+//! | `backup` | scheduled backups |
 //!
-//! `docs/architecture.md` has the code map and the numbered invariants.
+//! It must not decide a read, a commit or a vote: the simulation does not run this crate. The rules in
+//! `identity` keep invariants 10 and 20 of `conclave_core`.
+//!
+//! Read `app/mod.rs` first. `docs/architecture.md` follows a write and a read through all crates.
 
-#[cfg(not(feature = "simulation"))]
-pub mod app;
-#[cfg(not(feature = "simulation"))]
+mod app;
 mod backup;
-#[cfg(not(feature = "simulation"))]
-mod backup_file;
-#[cfg(not(feature = "simulation"))]
-pub mod bucket;
-#[cfg(not(feature = "simulation"))]
 pub mod cli;
-#[cfg(not(feature = "simulation"))]
-pub mod config;
-#[cfg(not(feature = "simulation"))]
-pub mod discovery;
-#[cfg(not(feature = "simulation"))]
-pub mod etcd;
-pub mod events;
-pub mod formation;
-#[cfg(not(feature = "simulation"))]
-pub mod gateway;
-#[cfg(not(feature = "simulation"))]
-pub mod history;
-#[cfg(not(feature = "simulation"))]
-pub mod http;
-#[cfg(not(feature = "simulation"))]
+mod config;
+mod discovery;
 mod identity;
-#[cfg(not(feature = "simulation"))]
-mod login;
-pub mod metrics;
-#[cfg(not(feature = "simulation"))]
-pub mod multi;
-#[cfg(not(feature = "simulation"))]
-pub mod network;
-pub mod node;
-#[cfg(not(feature = "simulation"))]
-mod outbound;
-pub mod platform;
-#[cfg(not(feature = "simulation"))]
-mod quota_plan;
-pub mod raft;
-#[cfg(not(feature = "simulation"))]
+mod network;
 mod running;
-pub mod runtime;
-#[cfg(not(feature = "simulation"))]
-pub mod security;
-#[cfg(not(feature = "simulation"))]
-pub mod serving;
-pub mod storage;
-pub mod util;
 
-pub use conclave_state as state;
+#[cfg(any(test, feature = "fuzzing"))]
+pub use network::fuzzing;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-pub use conclave_random::{SEED, seed, seeds};
+pub use conclave_test_support::{SEED, seed, seeds};
 
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
@@ -26,12 +26,12 @@ pub fn rounds(usual: usize, full: usize) -> usize {
 /// Returns whether campaigns run at full length.
 #[must_use]
 pub fn is_full() -> bool {
-    conclave_random::by_tier(false, false, true)
+    conclave_test_support::by_tier(false, false, true)
 }
 
 /// Returns `ci` in the tier of that name, else `long`.
 pub fn by_tier<T>(ci: T, long: T) -> T {
-    if conclave_random::by_tier(true, false, false) {
+    if conclave_test_support::by_tier(true, false, false) {
         ci
     } else {
         long

@@ -4,12 +4,12 @@
 use std::io;
 use std::time::Duration;
 
-use conclave_server::node::Consensus;
-use conclave_server::node::links::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::Consensus;
+use conclave_core::node::links::{
     AppendReplies, AppendReply, AppendRequest, AppendSink, PendingAppends,
 };
-use conclave_server::raft::Payload;
-use conclave_server::runtime::{self, clock};
+use conclave_core::raft::Payload;
 use futures::channel::mpsc;
 use futures::future::ready;
 use futures::stream::{self, BoxStream};

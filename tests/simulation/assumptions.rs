@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use conclave_server::raft::{Entry, LogId, NodeId, Payload, RaftOptions, TypeConfig, Vote};
-use conclave_server::runtime;
+use conclave_base::runtime;
+use conclave_core::raft::{Entry, LogId, NodeId, Payload, RaftOptions, TypeConfig, Vote};
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
 use openraft_rt::WatchReceiver;
 

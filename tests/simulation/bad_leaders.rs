@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ReadOptions, WriteRequest};
-use conclave_server::runtime;
-use conclave_server::state::{Key, Op};
+use conclave_base::runtime;
+use conclave_core::node::{ReadOptions, WriteRequest};
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, Op};
 
 use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_round_trip};
 use crate::cluster::SimCluster;

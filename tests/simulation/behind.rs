@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use conclave_server::node::watch::CallNeeds;
-use conclave_server::node::{ReadOptions, ServiceError, WriteRequest};
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{Key, KeyCondition};
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::{ReadOptions, ServiceError, WriteRequest};
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, KeyCondition};
 
 use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster};
 use crate::cluster::SimCluster;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use conclave_server::raft::{NodeId, Payload};
-use conclave_server::state::{CLUSTER_FORMAT, Op, StateView};
+use conclave_core::raft::{NodeId, Payload};
 use conclave_shared::ReadLevel;
+use conclave_state::{CLUSTER_FORMAT, Op, StateView};
 
 use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};

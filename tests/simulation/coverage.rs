@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_server::state::Op;
+use conclave_state::Op;
 
 use crate::execution::{self, LoggedCommand};
 use crate::ledger::CommitHistory;

@@ -31,23 +31,12 @@ fn assert_noticed(sabotage: Sabotage, violation: &str) {
     panic!("{sabotage:?} did not cause `{violation}` in {MAX_RUNS} runs from seed {first}");
 }
 
-/// Defines a test for each defect, and a function that tries them all.
-macro_rules! defects {
-    ($($name:ident: $sabotage:expr => $violation:expr,)*) => {
-        pub(crate) fn assert_all_noticed() {
-            $(assert_noticed($sabotage, $violation);)*
-        }
-
-        $(#[test]
-        fn $name() {
-            assert_noticed($sabotage, $violation);
-        })*
-    };
+#[test]
+fn an_acknowledgement_before_the_sync() {
+    assert_noticed(Sabotage::EarlySync, UNSYNCED_COMMIT);
 }
 
-defects! {
-    an_acknowledgement_before_the_sync:
-        Sabotage::EarlySync => UNSYNCED_COMMIT,
-    a_lease_longer_than_that_of_the_voters:
-        Sabotage::OwnLease => OLD_DEFAULT_READ,
+#[test]
+fn a_lease_longer_than_that_of_the_voters() {
+    assert_noticed(Sabotage::OwnLease, OLD_DEFAULT_READ);
 }

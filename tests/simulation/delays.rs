@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_server::runtime;
+use conclave_base::runtime;
 
 use crate::random;
 

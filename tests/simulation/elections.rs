@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ChangeRequest, MemberRef, WriteRequest};
-use conclave_server::raft::Vote;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::Op;
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{ChangeRequest, MemberRef, WriteRequest};
+use conclave_core::raft::Vote;
 use conclave_shared::api::cluster::MemberAction;
+use conclave_state::Op;
 use openraft::raft::VoteRequest;
 
 use crate::assumptions::{STEP_TIMEOUT, isolated, with_cluster};

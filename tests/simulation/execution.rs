@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use conclave_server::raft::Payload;
-use conclave_server::state::{Change, Command, Op, OwnerAction, RequestId};
+use conclave_core::raft::Payload;
+use conclave_state::{Change, Command, Op, OwnerAction, RequestId};
 
 use crate::ledger::CommitHistory;
 

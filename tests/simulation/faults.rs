@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use conclave_server::runtime::{self, clock};
+use conclave_base::runtime::{self, clock};
 
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;

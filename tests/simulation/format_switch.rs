@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{PeerHandler as _, PeerRequest, Proposal, ServiceError, WriteRequest};
-use conclave_server::raft::{NodeId, Payload, RaftOptions};
-use conclave_server::runtime;
-use conclave_server::state::{CLUSTER_FORMAT, FIRST_FORMAT, Op, RequestId};
+use conclave_base::runtime;
+use conclave_core::node::{PeerHandler as _, PeerRequest, Proposal, ServiceError, WriteRequest};
+use conclave_core::raft::{NodeId, Payload, RaftOptions};
+use conclave_state::{CLUSTER_FORMAT, FIRST_FORMAT, Op, RequestId};
 
 use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, from_the_start};
 use crate::cluster::SimCluster;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use conclave_server::node::WriteRequest;
-use conclave_server::node::locks::{ClaimState, Hold, KeyTurn, QueuedKey};
-use conclave_server::runtime::{self, Task};
-use conclave_server::state::{
+use conclave_base::runtime::{self, Task};
+use conclave_core::node::WriteRequest;
+use conclave_core::node::locks::{ClaimState, Hold, KeyTurn, QueuedKey};
+use conclave_state::{
     Batch, KeyCondition, LockLimit, LockName, Op, RangeQuery, Release, Span, Step, StepResult,
 };
 use futures::future::{join, join_all};

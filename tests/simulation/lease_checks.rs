@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use conclave_server::raft::Payload;
-use conclave_server::state::{Change, Key, LeaseId, Lifetime, Op, StateView};
+use conclave_core::raft::Payload;
+use conclave_state::{Change, Key, LeaseId, Lifetime, Op, StateView};
 
 use crate::leasers::{LEASED, LeaseNotes, LeaseRecord};
 use crate::ledger::CommitHistory;

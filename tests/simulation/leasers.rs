@@ -3,13 +3,13 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_server::node::{Node, ReadOptions, ServiceError};
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{Node, ReadOptions, ServiceError};
+use conclave_shared::ReadLevel;
+use conclave_state::{
     KeyCondition, LeaseAccess, LeaseId, LeaseRefusal, Lifetime, Op, Outcome, Rejection,
     StoredOutcome,
 };
-use conclave_shared::ReadLevel;
 
 use crate::workload::{RequestEnd, SimClient, put};
 use crate::{lease_checks, random};

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use conclave_server::events::{self, EventBatch, Events};
-use conclave_server::raft::Entry;
-use conclave_server::state::StateView;
-use conclave_server::storage::{StateMachine, Storage};
+use conclave_core::events::{self, EventBatch, Events};
+use conclave_core::raft::Entry;
+use conclave_core::storage::{StateMachine, Storage};
+use conclave_state::StateView;
 use futures::stream;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;

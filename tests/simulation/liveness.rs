@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_server::node::{ReadOptions, WriteRequest};
-use conclave_server::raft::NodeId;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::Op;
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{ReadOptions, WriteRequest};
+use conclave_core::raft::NodeId;
 use conclave_shared::ReadLevel;
+use conclave_state::Op;
 use openraft_rt::WatchReceiver;
 
 use crate::cluster::SimCluster;

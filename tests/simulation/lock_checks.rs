@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use conclave_server::state::{
+use conclave_state::{
     Change, ChangeSet, ClaimChange, LockChangeKind, LockName, Op, OwnerAction, Release, SessionId,
 };
 
@@ -407,7 +407,7 @@ fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<Strin
 mod tests {
     use std::time::Duration;
 
-    use conclave_server::runtime::clock;
+    use conclave_base::runtime::clock;
 
     use super::*;
     use crate::story::{

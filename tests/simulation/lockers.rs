@@ -4,11 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_server::node::WriteRequest;
-use conclave_server::node::locks::{ClaimRequest, ClaimState, Hold};
-use conclave_server::raft::NodeId;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::WriteRequest;
+use conclave_core::node::locks::{ClaimRequest, ClaimState, Hold};
+use conclave_core::raft::NodeId;
+use conclave_state::{
     Guard, KeyCondition, LockLimit, LockName, Op, Outcome, Release, RequestId, SessionId,
 };
 

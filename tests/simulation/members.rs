@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ChangeRequest, JoinRequest, MemberRef, Node, VotingMode};
-use conclave_server::raft::{Member, NodeId};
-use conclave_server::runtime;
+use conclave_base::runtime;
+use conclave_core::node::{ChangeRequest, JoinRequest, MemberRef, Node, VotingMode};
+use conclave_core::raft::{Member, NodeId};
 use conclave_shared::api::cluster::MemberAction;
 
 use crate::cluster::SimCluster;

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use conclave_server::node::{
+use conclave_base::runtime;
+use conclave_core::node::{
     BeatReceiver, CallError, Consensus, InvitedNode, MakeInvitation, Node, PeerClient, PeerHandler,
     PeerReply, PeerRequest, RoundTrips, ServiceError, VotingMode, VotingModes,
 };
-use conclave_server::raft::{Member, NodeId};
-use conclave_server::runtime;
-use conclave_server::storage::{Raft, Snapshots};
+use conclave_core::raft::{Member, NodeId};
+use conclave_core::storage::{Raft, Snapshots};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -202,7 +202,6 @@ impl Network {
     }
 
     /// Keeps the connection for term reports working. The nodes' other connections may fail.
-    #[cfg(test)]
     pub(crate) fn pass_term_requests(&self, from: NodeId, to: NodeId) {
         self.0.term_links.lock().insert((from, to));
     }
@@ -239,7 +238,6 @@ impl Network {
     }
 
     /// Ends the random loss of messages, so that a script does not depend on its seed.
-    #[cfg(test)]
     pub(crate) fn make_reliable(&self) {
         self.0.is_reliable.store(true, Ordering::SeqCst);
     }

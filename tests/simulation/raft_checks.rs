@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use conclave_server::node::links::AppendRequest;
-use conclave_server::node::{Consensus, VotingMode};
-use conclave_server::raft::{Entry, LogId, NodeId, Payload, Vote};
+use conclave_core::node::links::AppendRequest;
+use conclave_core::node::{Consensus, VotingMode};
+use conclave_core::raft::{Entry, LogId, NodeId, Payload, Vote};
 use parking_lot::Mutex;
 
 use crate::disk::Image;
@@ -152,7 +152,7 @@ impl RaftChecks {
 
 #[cfg(test)]
 mod tests {
-    use conclave_server::raft::Member;
+    use conclave_core::raft::Member;
 
     use super::*;
 

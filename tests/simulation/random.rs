@@ -1,6 +1,6 @@
 //! Random choices, all derived from the run's random seed.
 
-use conclave_server::runtime;
+use conclave_base::runtime;
 
 /// Returns a number below `bound`; 0 if `bound` is 0.
 pub(crate) fn below(bound: u64) -> u64 {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{
     ChangeRequest, MemberRef, ReadOptions, ServiceError, VotingMode, WriteRequest,
 };
-use conclave_server::raft::{Member, NodeId};
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{KeyCondition, Op};
+use conclave_core::raft::{Member, NodeId};
 use conclave_shared::api::cluster::MemberAction;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{KeyCondition, Op};
 
 use crate::assumptions::{ELECTION_TIMEOUT, with_cluster};
 use crate::cluster::SimCluster;

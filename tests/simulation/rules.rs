@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ReadOptions, WriteRequest};
-use conclave_server::raft::{RaftOptions, Vote};
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{Key, KeyCondition, Op};
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{ReadOptions, WriteRequest};
+use conclave_core::raft::{RaftOptions, Vote};
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, KeyCondition, Op};
 use openraft::ServerState;
 
 use crate::assumptions::{

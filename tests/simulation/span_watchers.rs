@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_server::events::{ChangeKind, Filter};
-use conclave_server::node::Node;
-use conclave_server::node::watch::spans::{SpanEvent, SpanWatch};
-use conclave_server::runtime;
+use conclave_base::runtime;
+use conclave_core::events::{ChangeKind, Filter};
+use conclave_core::node::Node;
+use conclave_core::node::watch::spans::{SpanEvent, SpanWatch};
 use parking_lot::Mutex;
 
 use crate::cluster::SimCluster;

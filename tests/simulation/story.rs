@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use conclave_server::events;
-use conclave_server::raft::{Entry, LogId, Payload};
-use conclave_server::state::{
+use conclave_core::events;
+use conclave_core::raft::{Entry, LogId, Payload};
+use conclave_state::{
     CLUSTER_FORMAT, ChangeSet, Command, Guard, KeyCondition, LockLimit, LockName, Op, Release,
     RequestId, SessionId,
 };

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_server::state::{Change, Key, Op, Put, StateView, TxnOp};
+use conclave_state::{Change, Key, Op, Put, StateView, TxnOp};
 
 use crate::execution::LoggedCommand;
 use crate::tenants::{QUOTA_FOLDERS, TenantNotes};

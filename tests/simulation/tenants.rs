@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{
+use conclave_base::runtime::{self, clock};
+use conclave_state::{
     Key, KeyCondition, Lifetime, Op, Outcome, Rejection, RequestId, TxnCommand, TxnOp,
 };
 

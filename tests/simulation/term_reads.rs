@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ReadOptions, WriteRequest};
-use conclave_server::raft::NodeId;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{Key, KeyCondition};
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{ReadOptions, WriteRequest};
+use conclave_core::raft::NodeId;
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, KeyCondition};
 use futures::future::join_all;
 
 use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster};

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::sync::{LazyLock, OnceLock};
 use std::time::Instant;
 
-use conclave_server::runtime::clock;
+use conclave_base::runtime::clock;
 
 use crate::cluster::SimCluster;
 

@@ -6,8 +6,8 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{
+use conclave_base::runtime::{self, clock};
+use conclave_state::{
     Batch, Comparison, Key, KeyCondition, Op, Operand, Outcome, PutStep, RangeQuery, Record,
     Rejection, Relation, Span, Step, StepResult, TxnCommand, TxnCondition, TxnOp,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_server::runtime::{self, Runtime};
+use conclave_base::runtime::{self, Runtime};
 // `RngSeed` needs `--cfg tokio_unstable`, which `cargo xtask test --only simulation` sets.
 use tokio::runtime::{Builder, RngSeed};
 

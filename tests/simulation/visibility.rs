@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use conclave_server::node::AnswerMeta;
-use conclave_server::runtime::clock;
-use conclave_server::state::StateView;
+use conclave_base::runtime::clock;
+use conclave_core::node::AnswerMeta;
 use conclave_shared::ReadLevel;
+use conclave_state::StateView;
 
 /// The violations that these checks report.
 pub(crate) const OLD_DEFAULT_READ: &str = "a `default` read went back";

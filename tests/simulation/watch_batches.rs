@@ -1,9 +1,9 @@
 //! A stream gets one batch per turn of its thread, and must keep up with all writes of that turn.
 
-use conclave_server::events::{ChangeKind, Filter};
-use conclave_server::node::WriteRequest;
-use conclave_server::node::watch::{WatchEvent, WatchRequest};
-use conclave_server::state::KeyCondition;
+use conclave_core::events::{ChangeKind, Filter};
+use conclave_core::node::WriteRequest;
+use conclave_core::node::watch::{WatchEvent, WatchRequest};
+use conclave_state::KeyCondition;
 
 use crate::assumptions::with_cluster;
 use crate::workload::put;

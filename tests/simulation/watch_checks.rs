@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use conclave_server::events::{ChangeKind, Filter, RingEntry};
-use conclave_server::node::watch::StatePart;
-use conclave_server::state::{Change, Key, LockChangeKind, LockName, Op, Record, SessionId};
+use conclave_core::events::{ChangeKind, Filter, RingEntry};
+use conclave_core::node::watch::StatePart;
+use conclave_state::{Change, Key, LockChangeKind, LockName, Op, Record, SessionId};
 
 use crate::execution;
 use crate::ledger::CommitHistory;

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_server::events::{ChangeKind, Filter, RingEntry};
-use conclave_server::node::ServiceError;
-use conclave_server::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
-use conclave_server::raft::NodeId;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::Change;
+use conclave_base::runtime::{self, clock};
+use conclave_core::events::{ChangeKind, Filter, RingEntry};
+use conclave_core::node::ServiceError;
+use conclave_core::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
+use conclave_core::raft::NodeId;
+use conclave_state::Change;
 use parking_lot::Mutex;
 
 use crate::cluster::SimCluster;

@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use conclave_server::node::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest};
-use conclave_server::raft::NodeId;
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest};
+use conclave_core::raft::NodeId;
+use conclave_shared::ReadLevel;
+use conclave_state::{
     Guard, Key, KeyCondition, Op, Outcome, Put, Record, Rejection, RequestId, StoredOutcome,
 };
-use conclave_shared::ReadLevel;
 use parking_lot::Mutex;
 
 use crate::cluster::SimCluster;

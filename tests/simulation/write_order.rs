@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{BatchPace, ServiceError, WriteRequest};
-use conclave_server::runtime::{self, clock};
-use conclave_server::state::{KeyCondition, LeaseAccess, LeaseId, Op};
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{BatchPace, ServiceError, WriteRequest};
 use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_state::{KeyCondition, LeaseAccess, LeaseId, Op};
 use futures::FutureExt;
 use futures::future::join_all;
 

@@ -51,7 +51,7 @@ fn a_planted_way_past_the_gateway_is_found() {
             0,
         ),
     ] {
-        let (path, text) = ("server/src/http/api/new.rs".into(), text.to_owned());
+        let (path, text) = ("server/api/src/http/api/new.rs".into(), text.to_owned());
         assert_eq!(violations(&SourceFile { path, text }).len(), expected);
     }
 }
@@ -63,7 +63,7 @@ fn the_gateway_gives_out_no_whole_node() {
     let mut found = Vec::new();
     for source in sources
         .iter()
-        .filter(|it| it.path.starts_with("server/src/gateway"))
+        .filter(|it| it.path.starts_with("server/api/src/gateway"))
     {
         let mut is_exported = false;
         for (line, code) in source.code() {

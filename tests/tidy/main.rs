@@ -1,8 +1,7 @@
 //! Repository conventions that the compiler cannot check. A violation names the file, the line and
 //! the rule.
 //!
-//! `tables.rs` lists the allowed dependencies of each `server/src` module. Add a new
-//! dependency there first. Test modules are exempt.
+//! `tables.rs` has the layers inside each crate of the server. Test modules are exempt.
 
 #![cfg(target_os = "linux")]
 
@@ -10,7 +9,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tables::{BY_SYSTEM, EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
+use tables::{BY_SYSTEM, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
 
 mod dockerfile;
 mod flags;
@@ -59,12 +58,14 @@ impl SourceFile {
         }
     }
 
-    /// Returns the path below `server/src` without the extension, such as `node/error`. The crate of
-    /// the state machine counts as `state`.
+    /// Returns the path below a server crate's `src` without the extension, such as `node/error`.
+    /// The crates `state` and `commands` have no layers, and each counts as one module.
     fn server_module(&self) -> Option<String> {
-        let inside = match self.path.strip_prefix("server/state/src") {
-            Ok(inside) => Path::new("state").join(inside),
-            Err(_) => self.path.strip_prefix("server/src").ok()?.to_owned(),
+        let path = self.path.to_str()?.strip_prefix("server/")?;
+        let inside = match path.split_once("src/")? {
+            ("histogram/", _) => return None,
+            (folder @ ("state/" | "commands/"), inside) => Path::new(folder).join(inside),
+            (_, inside) => inside.into(),
         };
         let inside = inside.with_extension("");
         let is_test = inside.iter().any(|part| part == "tests");
@@ -187,7 +188,7 @@ fn words_of_group(group: &str) -> Vec<String> {
     words
 }
 
-/// Returns the top-level modules that a file refers to, with line numbers.
+/// Returns the top-level modules of its crate that a file refers to, with line numbers.
 fn named_modules(source: &SourceFile, module: &str) -> Vec<(usize, String)> {
     let depth = module.split('/').filter(|part| *part != "mod").count();
     let to_root = "super::".repeat(depth);
@@ -210,7 +211,6 @@ fn named_modules(source: &SourceFile, module: &str) -> Vec<(usize, String)> {
             }
         }
     }
-    named.retain(|(_, name)| EVERYTHING.contains(&name.as_str()));
     named
 }
 
@@ -222,12 +222,12 @@ fn modules_of_the_server_use_only_what_the_table_allows() {
             continue;
         };
         let top = first_word(&module);
-        let lines = MODULES.iter().filter(|(name, _)| is_within(&module, name));
-        let Some((_, allowed)) = lines.max_by_key(|(name, _)| name.len()) else {
-            let rule = format!("module `{top}` is missing from tests/tidy/tables.rs");
-            violations.push(source.violation(1, rule));
+        if matches!(top, "state" | "commands") {
             continue;
-        };
+        }
+        let rows = MODULES.iter().filter(|(name, _)| is_within(&module, name));
+        let row = rows.max_by_key(|(name, _)| name.len());
+        let allowed = row.map_or(&[][..], |(_, allowed)| allowed);
         for (line, used) in named_modules(&source, &module) {
             if used != top && !allowed.contains(&used.as_str()) {
                 let rule = format!("`{module}` must not depend on `{used}`");
@@ -284,12 +284,30 @@ fn the_state_machine_is_the_same_function_on_every_node() {
     assert_none(&violations);
 }
 
+/// Cargo refuses cycles. These dependencies would be none, but a crate's `lib.rs` forbids them.
 #[test]
-fn the_state_machine_uses_no_other_crate_of_ours_than_shared() {
-    let manifest = include_str!("../../server/state/Cargo.toml");
-    let is_ours = |line: &&str| line.starts_with("conclave-") || line.contains("path =");
-    let ours = Vec::from_iter(manifest.lines().filter(is_ours));
-    assert_eq!(ours, ["conclave-shared.workspace = true"]);
+fn no_crate_depends_on_what_it_must_not_know() {
+    for (package, forbidden) in [
+        ("conclave-state", &["conclave-base", "tokio"][..]),
+        ("conclave-core", &["axum", "clap", "h2", "hyper", "rustls"]),
+        ("conclave-commands", &["conclave-api", "conclave-core"]),
+    ] {
+        let mut tree = std::process::Command::new(env!("CARGO"));
+        tree.args([
+            "tree",
+            "--locked",
+            "--edges=normal",
+            "--prefix=none",
+            "--package",
+            package,
+        ]);
+        let output = tree.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        for line in String::from_utf8(output.stdout).unwrap().lines() {
+            let (name, _) = line.split_once(' ').unwrap();
+            assert!(!forbidden.contains(&name), "{package} depends on {name}");
+        }
+    }
 }
 
 #[test]
@@ -355,14 +373,19 @@ fn files_open_with_what_they_own_and_are_short() {
 #[test]
 fn nothing_is_left_for_later_and_no_test_is_switched_off() {
     // The words are split, so that this file does not break its own rule.
+    let ignore = concat!("#[", "ignore");
     let unfinished = [
         concat!("to", "do!("),
         concat!("un", "implemented!("),
-        concat!("#[", "ignore"),
+        ignore,
     ];
     let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.is_rust()) {
         for (line, text) in (1..).zip(source.text.lines()) {
+            // Only `tests/faults` has commands that run its ignored tests, and a reason names them.
+            if source.path.starts_with("tests/faults") && text.contains(&format!("{ignore} = ")) {
+                continue;
+            }
             for word in unfinished.iter().filter(|word| text.contains(*word)) {
                 violations.push(source.violation(line, format!("`{word}`")));
             }

@@ -1,264 +1,62 @@
-//! Allowed dependencies between modules and crates.
+//! What Cargo cannot enforce: the layers inside a crate of the server.
 
-/// Modules of `server/src` and the modules each may import with `crate::`. A
-/// file may have its own entry; the longest match wins.
+/// A module, and the other modules of its crate that it may use. A module without a row may use none.
+/// The longest match wins.
 pub(super) const MODULES: &[(&str, &[&str])] = &[
-    ("state", &[]),
-    ("util", &[]),
-    // The calls of the operating system, which any module may use.
-    ("platform", &[]),
-    ("security", &["util"]),
-    // A token's record is a key in the state of one cluster.
-    ("security/record", &["raft", "state"]),
-    // Only records metrics, so any module may use it.
-    ("metrics", &["runtime"]),
-    // The runtime abstraction for the modules that also run in the simulation.
-    ("runtime", &[]),
-    ("raft", &["state", "runtime"]),
-    // Pure logic, with no network or disk I/O.
-    ("formation", &["raft", "state"]),
-    ("discovery", &[]),
-    ("quota_plan", &["state"]),
-    ("events", &["state", "runtime"]),
-    // For the timeouts that must nest.
-    ("events/mod", &["state", "runtime", "raft"]),
-    ("history", &["events", "state", "runtime", "util"]),
-    (
-        "storage",
-        &[
-            "raft",
-            "state",
-            "runtime",
-            "metrics",
-            "events",
-            "formation",
-            "util",
-        ],
-    ),
-    // A restore suspends the recorded tokens.
-    (
-        "storage/offline",
-        &["raft", "state", "runtime", "metrics", "events", "security"],
-    ),
-    ("multi", &["state", "storage", "runtime", "util", "metrics"]),
-    (
-        "multi/mod",
-        &["state", "storage", "runtime", "util", "metrics", "raft"],
-    ),
-    // `network` carries requests between nodes' services, so it needs their types.
-    (
-        "network",
-        &[
-            "raft",
-            "state",
-            "storage",
-            "node",
-            "runtime",
-            "formation",
-            "util",
-            "multi",
-            "security",
-        ],
-    ),
-    // `node` declares the traits that `network` implements.
-    (
-        "node",
-        &["raft", "state", "runtime", "metrics", "events", "util"],
-    ),
-    // For the comparison of addresses.
-    (
-        "node/members",
-        &["raft", "state", "runtime", "util", "formation"],
-    ),
-    ("node/read/history", &["state", "runtime", "history"]),
-    ("node/read/backup", &["runtime", "storage"]),
+    // server/base
+    ("util", &["platform"]),
+    // server/core
+    ("formation", &["raft"]),
+    ("events/mod", &["raft"]),
+    ("history", &["events"]),
+    ("storage", &["events", "formation", "metrics", "raft"]),
+    ("node", &["events", "metrics", "raft"]),
+    ("node/members", &["formation", "raft"]),
+    ("node/read/history", &["history"]),
+    ("node/read/backup", &["storage"]),
     // The only folder of `node` that holds the Raft handle and the published state.
-    (
-        "node/consensus",
-        &["raft", "state", "runtime", "metrics", "events", "storage"],
-    ),
-    (
-        "gateway",
-        &[
-            "node", "events", "state", "runtime", "multi", "security", "util", "login",
-        ],
-    ),
-    (
-        "gateway/token_list",
-        &["metrics", "node", "runtime", "security", "state"],
-    ),
-    (
-        "serving",
-        &["gateway", "runtime", "metrics", "security", "util", "login"],
-    ),
-    (
-        "http",
-        &[
-            "serving", "gateway", "node", "events", "state", "runtime", "metrics", "multi",
-            "security", "util", "login",
-        ],
-    ),
-    (
-        "http/api/backup",
-        &["backup", "serving", "node", "runtime", "multi"],
-    ),
-    (
-        "http/api/folders",
-        &[
-            "serving",
-            "gateway",
-            "node",
-            "events",
-            "state",
-            "runtime",
-            "util",
-            "quota_plan",
-        ],
-    ),
-    (
-        "etcd",
-        &[
-            "serving", "gateway", "node", "state", "runtime", "metrics", "security",
-        ],
-    ),
-    ("etcd/snapshot", &["backup", "gateway", "node"]),
-    ("etcd/source", &["state", "runtime", "security", "util"]),
-    ("outbound", &["runtime", "security"]),
-    ("bucket", &["runtime", "outbound"]),
-    (
-        "login",
-        &["metrics", "outbound", "runtime", "security", "util"],
-    ),
-    ("config", &["raft", "state", "util", "storage", "security"]),
-    ("config/backups", &["bucket"]),
-    ("backup", &["config", "node", "multi", "storage", "runtime"]),
-    ("backup/objects", &["bucket", "storage"]),
-    (
-        "cli",
-        &[
-            "config", "storage", "raft", "runtime", "multi", "security", "util", "backup",
-        ],
-    ),
-    ("cli/backup", &["backup", "bucket", "multi", "storage"]),
-    (
-        "cli/new_directory",
-        &["bucket", "multi", "security", "storage"],
-    ),
-    ("cli/restore_input", &["backup", "bucket", "runtime"]),
-    // Revisions after a restore and fencing tokens count the same clock.
-    ("cli/revisions", &["runtime", "state", "storage"]),
-    ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
-    // An export of a backup has the JSON of the API.
-    ("cli/client/export", &["http"]),
-    ("cli/client/key_name", &["state"]),
-    ("cli/client/folders/writing", &["quota_plan"]),
-    ("cli/client/import/quotas", &["quota_plan"]),
-    (
-        "cli/client/login/machine",
-        &["outbound", "runtime", "security"],
-    ),
-    (
-        "cli/client/login/exchange",
-        &["login", "runtime", "security"],
-    ),
-    ("cli/login_rules", &["login", "runtime", "security", "util"]),
-    ("cli/client/demo/relay", &["network"]),
-    ("fuzzing", &["etcd", "http", "login", "network", "storage"]),
-    (
-        "running",
-        &[
-            "backup", "config", "events", "history", "http", "metrics", "multi", "network", "node",
-            "raft", "runtime", "storage",
-        ],
-    ),
+    ("node/consensus", &["events", "metrics", "raft", "storage"]),
+    // server/security
+    ("outbound", &["security"]),
+    ("bucket", &["outbound"]),
+    ("login", &["outbound", "security"]),
+    // server/api
+    ("backup_file", &["multi"]),
+    ("gateway", &["multi"]),
+    ("serving", &["gateway"]),
+    ("http", &["backup_file", "gateway", "multi", "serving"]),
+    ("etcd", &["backup_file", "gateway", "serving"]),
+    // server/src
+    ("backup", &["config"]),
+    ("running", &["backup", "config", "network"]),
     (
         "identity",
+        &["backup", "config", "discovery", "network", "running"],
+    ),
+    (
+        "app",
         &[
-            "running",
             "backup",
             "config",
             "discovery",
-            "formation",
-            "gateway",
-            "metrics",
-            "multi",
+            "identity",
             "network",
-            "node",
-            "outbound",
-            "raft",
-            "runtime",
-            "security",
-            "state",
-            "storage",
-            "util",
+            "running",
         ],
     ),
-    ("app", EVERYTHING),
-    ("cli/node_process", &["app", "config", "raft", "serving"]),
-    ("cli/mod", EVERYTHING),
-    ("main", &["cli"]),
-    ("lib", EVERYTHING),
+    ("cli", &["app", "backup", "config", "network"]),
 ];
 
-pub(super) const EVERYTHING: &[&str] = &[
-    "state",
-    "runtime",
-    "util",
-    "security",
-    "metrics",
-    "raft",
-    "formation",
-    "discovery",
-    "events",
-    "history",
-    "storage",
-    "multi",
-    "network",
-    "node",
-    "gateway",
-    "serving",
-    "http",
-    "etcd",
-    "outbound",
-    "bucket",
-    "login",
-    "config",
-    "backup",
-    "running",
-    "identity",
-    "cli",
-    "app",
-];
-
-/// Restricted external crates, with the modules or files that may use them.
+/// Libraries that only some modules of their crate may use.
 pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
-    ("axum", &["http", "cli/client/login/callback"]),
-    ("tower", &["http"]),
-    ("tower_http", &["http"]),
+    ("axum", &["http", "commands/login/callback"]),
     ("h2", &["etcd"]),
     ("tonic", &["etcd"]),
-    ("prost", &["etcd"]),
-    ("tokio_tungstenite", &["etcd/websocket"]),
-    ("webpki", &["security"]),
     ("hyper", &["http", "etcd", "outbound"]),
-    ("hyper_util", &["http", "etcd", "outbound"]),
-    ("object_store", &["bucket"]),
-    ("webpki_roots", &["security"]),
-    ("x509_parser", &["security"]),
-    ("rcgen", &["security"]),
     ("rustls", &["security"]),
-    ("rustls_pki_types", &["security"]),
-    ("tokio_rustls", &["security"]),
-    ("subtle", &["security"]),
-    // `events` has a module of its own with this name.
-    (
-        "ring",
-        &["security", "etcd/websocket", "events", "login/signatures"],
-    ),
-    ("mdns_sd", &["discovery"]),
+    // `app/logging` names one of its modules in a filter.
     (
         "openraft",
-        // `app/logging` names one of its modules in a filter.
         &[
             "raft",
             "storage",
@@ -267,25 +65,9 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
             "app/logging",
         ],
     ),
-    ("openraft_rt", &["runtime"]),
-    ("openraft_rt_tokio", &["runtime"]),
     ("prometheus_client", &["metrics"]),
     ("sled", &["history"]),
-    ("jiff", &["http", "backup"]),
-    ("clap", &["config", "cli"]),
-    (
-        "toml",
-        &["config", "cli/client/source", "login/file", "login/rule"],
-    ),
-    ("tracing_subscriber", &["app/logging"]),
-    ("tracing_appender", &["app/logging"]),
-    (
-        "anyhow",
-        &["app", "identity", "running", "cli/mod", "cli/node_process"],
-    ),
-    ("conclave_client", &["cli"]),
-    // Modules name it `crate::state`, so that the table above applies.
-    ("conclave_state", &[]),
+    ("clap", &["config", "cli", "commands"]),
 ];
 
 /// Names that a module must never use: what would make its results differ between nodes.
@@ -327,12 +109,7 @@ pub(super) const BEHIND_THE_GATEWAY: &[&str] = &[
 ];
 
 /// The modules that may differ between Unix and Windows.
-pub(super) const BY_SYSTEM: &[&str] = &[
-    "platform",
-    "cli/signals",
-    "cli/client/child",
-    "cli/client/job",
-];
+pub(super) const BY_SYSTEM: &[&str] = &["platform", "commands/child", "commands/job"];
 
 /// Calls and files that only Linux has.
 pub(super) const LINUX_ONLY: &[&str] = &[

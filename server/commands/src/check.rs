@@ -14,11 +14,11 @@ use clap::Args;
 
 use super::connection::positive;
 use super::{job, say};
-use crate::cli::client::tool::ToolError;
+use crate::tool::ToolError;
 
 /// Each command describes `check` itself, with `mut_arg`.
 #[derive(Debug, Args)]
-pub(super) struct CheckFlags {
+pub(crate) struct CheckFlags {
     #[arg(long, value_name = "PROGRAM")]
     check: Option<OsString>,
     /// Kill the check after this time, and count it as failed.
@@ -27,7 +27,7 @@ pub(super) struct CheckFlags {
 }
 
 impl CheckFlags {
-    pub(super) fn check(&self) -> Option<Check> {
+    pub(crate) fn check(&self) -> Option<Check> {
         Some(Check {
             program: self.check.clone()?,
             limit: self.check_timeout,
@@ -36,7 +36,7 @@ impl CheckFlags {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Check {
+pub(crate) struct Check {
     program: OsString,
     limit: Duration,
 }
@@ -44,14 +44,14 @@ pub(super) struct Check {
 impl Check {
     /// Returns the command for [`Self::run`], to which the caller may add variables. The directory is
     /// the program's only argument. Its output goes to standard error, because it is no result.
-    pub(super) fn command(&self, directory: Option<&Path>) -> Result<Command, ToolError> {
+    pub(crate) fn command(&self, directory: Option<&Path>) -> Result<Command, ToolError> {
         let mut command = job::command(std::slice::from_ref(&self.program))?;
         command.args(directory).stdout(io::stderr());
         Ok(command)
     }
 
     /// Reports a program that cannot start, and returns the exit code that a shell would give.
-    pub(super) fn report_unusable(&self) -> Option<u8> {
+    pub(crate) fn report_unusable(&self) -> Option<u8> {
         // After other errors, such as an unset PATH, the system may still find the program.
         let Err(which::Error::CannotFindBinaryPath) = which::which(&self.program) else {
             return None;
@@ -73,7 +73,7 @@ impl Check {
     }
 
     /// Runs the check once. Dropping the future kills its processes. It may run beside a job.
-    pub(super) async fn run(&self, command: Command) -> Result<(), CheckFailure> {
+    pub(crate) async fn run(&self, command: Command) -> Result<(), CheckFailure> {
         let limit = humantime::format_duration(self.limit);
         let reason = match job::run_bounded(command, self.limit).await {
             Ok(Some(0)) => return Ok(()),
@@ -92,7 +92,7 @@ impl Check {
 
 /// The start of a message, such as "the check `./test` failed with exit code 1".
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct CheckFailure(String);
+pub(crate) struct CheckFailure(String);
 
 impl From<ToolError> for CheckFailure {
     fn from(error: ToolError) -> Self {

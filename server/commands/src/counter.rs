@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::units::duration_flag;
 
 use super::CommandResult;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
-use crate::util::units::duration_flag;
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The key holds a decimal 64-bit number. An absent key counts as 0, and an existing one keeps its TTL
 or lease. A repetition with the same --id prints the first sum, and adds nothing.
 
@@ -23,7 +23,7 @@ Exit codes: 0 done, 1 the value is no number, the sum does not fit or a lock is 
 75 the outcome is unknown, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct IncrFlags {
+pub struct IncrFlags {
     /// The key.
     key: String,
     /// The number to add. It may be negative.
@@ -41,7 +41,7 @@ pub(in crate::cli) struct IncrFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn run(flags: IncrFlags) -> CommandResult {
+pub(crate) async fn run(flags: IncrFlags) -> CommandResult {
     let mut increment = flags.write.open()?.increment(&flags.key, flags.by);
     if let Some(ttl) = flags.ttl {
         increment = increment.ttl(ttl);

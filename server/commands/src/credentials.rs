@@ -4,16 +4,16 @@ use std::any::Any;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use conclave_base::platform;
 use conclave_client::{Builder, Conclave};
+use conclave_security::security::{Secret, TokenText, read_certificates, read_text};
 
 use super::stored_login;
 use super::tool::{Status, ToolError};
-use crate::platform;
-use crate::security::{Secret, TokenText, read_certificates, read_text};
 
 /// How a tool logs in to a secured node. Without these flags it uses plain HTTP.
 #[derive(Debug, Args)]
-pub(crate) struct CredentialFlags {
+pub struct CredentialFlags {
     /// Log in with the cluster's secret.
     #[arg(
         long,
@@ -21,7 +21,7 @@ pub(crate) struct CredentialFlags {
         value_name = "FILE",
         hide_env_values = true
     )]
-    pub(crate) secret: Option<PathBuf>,
+    pub secret: Option<PathBuf>,
     /// Log in with the token in this file instead of the secret.
     #[arg(
         long,
@@ -29,7 +29,7 @@ pub(crate) struct CredentialFlags {
         value_name = "FILE",
         hide_env_values = true
     )]
-    pub(crate) token: Option<PathBuf>,
+    pub token: Option<PathBuf>,
     /// Certificates to trust: the output of conclave secret certificate, or the authority of a
     /// proxy's certificate. The default for -token and https:// is the system's list.
     #[arg(
@@ -38,16 +38,16 @@ pub(crate) struct CredentialFlags {
         value_name = "FILE",
         hide_env_values = true
     )]
-    pub(crate) cacert: Option<PathBuf>,
+    pub cacert: Option<PathBuf>,
 }
 
-pub(crate) fn read_secret(path: &Path) -> Result<Secret, ToolError> {
+pub fn read_secret(path: &Path) -> Result<Secret, ToolError> {
     Secret::read(path).map_err(|error| ToolError::reading(path, &error))
 }
 
 /// Returns the file of `--cacert`, or else the system's list of authorities.
 #[expect(clippy::disallowed_methods, reason = "OpenSSL's variable is no flag")]
-pub(crate) fn authorities(cacert: Option<&Path>) -> Result<PathBuf, ToolError> {
+pub fn authorities(cacert: Option<&Path>) -> Result<PathBuf, ToolError> {
     let variable = std::env::var_os("SSL_CERT_FILE").filter(|it| !it.is_empty());
     let mut system = platform::SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from);
     cacert
@@ -64,7 +64,7 @@ pub(crate) fn trusted_certificates(cacert: Option<&Path>) -> Result<String, Tool
 }
 
 impl CredentialFlags {
-    pub(crate) const fn logs_in(&self) -> bool {
+    pub const fn logs_in(&self) -> bool {
         self.token.is_some() || self.secret.is_some()
     }
 
@@ -97,7 +97,7 @@ impl CredentialFlags {
 
     /// Returns the settings of a client that logs in with `-token` if given, else with `-secret`,
     /// else not at all.
-    pub(crate) fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
+    pub fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
         // The commands that write take their guards from flags, which `--unguarded` can turn off.
         let mut builder = Conclave::builder(addresses).unguarded();
         if let Some(path) = &self.token {

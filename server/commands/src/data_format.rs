@@ -6,9 +6,9 @@ use conclave_shared::ClusterStatus;
 use super::CommandResult;
 use super::connection::ClusterFlags;
 use super::terminal::print_line;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The data format decides which releases can read a cluster's data. This release runs only format 6.
 A cluster with older data switches to it before it takes a write.
 
@@ -18,13 +18,13 @@ Examples:
 Exit codes: 0 done, 64 invalid command line, 69 no node, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct DataFormatFlags {
+pub struct DataFormatFlags {
     #[command(flatten)]
     connection: ClusterFlags,
 }
 
 /// Prints the highest format that a member reports, because one node may be behind.
-pub(super) async fn run(flags: DataFormatFlags) -> CommandResult {
+pub(crate) async fn run(flags: DataFormatFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let response = cluster.request("GET", "/api/cluster").send().await?;
     let view: ClusterStatus = response.json()?;

@@ -11,10 +11,10 @@ use serde_json::json;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
 use super::{CommandResult, key_name, multi, say};
-use crate::cli::client::tool::{Status, ToolError};
+use crate::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct DelFlags {
+pub struct DelFlags {
     /// The key.
     #[arg(required_unless_present = "prefix")]
     key: Option<OsString>,
@@ -40,7 +40,7 @@ pub(in crate::cli) struct DelFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn run(flags: DelFlags) -> CommandResult {
+pub(crate) async fn run(flags: DelFlags) -> CommandResult {
     let key = &key_name::decode(flags.key.as_deref().unwrap_or_default(), flags.key_base64)?;
     if flags.multi {
         return multi::write(&flags.write, key_name::of_multi(key)?, None).await;

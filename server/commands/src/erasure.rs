@@ -4,6 +4,9 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::duration_flag;
 use conclave_client::Conclave;
 use conclave_shared::api::history::ErasureStatus;
 use conclave_shared::{ClusterStatus, MemberStatus};
@@ -11,12 +14,9 @@ use conclave_shared::{ClusterStatus, MemberStatus};
 use super::connection::{ClusterFlags, GuardFlags};
 use super::terminal::print_line;
 use super::{CommandResult, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::runtime::clock;
-use crate::util::text::escape_controls;
-use crate::util::units::duration_flag;
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 This is for a password that was stored by mistake. First overwrite or delete it: present values stay.
 Afterwards nobody can read, compare or undo an earlier change of any key. The command needs admin.
 
@@ -39,7 +39,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_ANSWER_BYTES: u64 = 256;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct EraseFlags {
+pub struct EraseFlags {
     /// Do not ask. Required without a terminal.
     #[arg(short, long)]
     yes: bool,
@@ -52,7 +52,7 @@ pub(in crate::cli) struct EraseFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(flags: EraseFlags) -> CommandResult {
+pub(crate) async fn run(flags: EraseFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     if !flags.yes {
         confirm(&flags.connection.addr)?;
@@ -170,7 +170,7 @@ fn report(view: &ClusterStatus, floor: u64) -> Vec<String> {
 
 /// Prints the running members that have not finished the newest erasure. Whether a member that is
 /// down has finished is unknown, so it would be listed at every later outage.
-pub(super) fn print_unfinished(view: &ClusterStatus) -> Result<(), ToolError> {
+pub(crate) fn print_unfinished(view: &ClusterStatus) -> Result<(), ToolError> {
     let floors = view
         .members
         .iter()

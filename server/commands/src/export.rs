@@ -8,8 +8,8 @@ use super::connection::ClusterFlags;
 use super::list::{ListingPointFlags, PrintedListing};
 use super::terminal::{print, progress};
 use super::{CommandResult, say};
-use crate::cli::client::terminal::make_output_private;
-use crate::cli::client::tool::ToolError;
+use crate::terminal::make_output_private;
+use crate::tool::ToolError;
 
 /// Size at which collected lines are printed.
 const PRINT_BYTES: usize = 64 << 10;
@@ -17,12 +17,12 @@ const PRINT_BYTES: usize = 64 << 10;
 /// Holds back the end of the last line until the export is complete. The output of a failed export
 /// is then not valid JSON, so `apply --prune` cannot take it for a whole folder.
 #[derive(Debug, Default)]
-pub(crate) struct ExportPrinter {
+pub struct ExportPrinter {
     pending: Vec<u8>,
 }
 
 impl ExportPrinter {
-    pub(crate) fn add(&mut self, json: &str) -> Result<(), ToolError> {
+    pub fn add(&mut self, json: &str) -> Result<(), ToolError> {
         self.pending.extend_from_slice(json.as_bytes());
         self.pending.push(b'\n');
         if self.pending.len() < PRINT_BYTES {
@@ -35,13 +35,13 @@ impl ExportPrinter {
         )
     }
 
-    pub(crate) fn finish(self) -> CommandResult {
+    pub fn finish(self) -> CommandResult {
         print(&self.pending).map(|()| 0)
     }
 }
 
 /// Prints the keys of a running cluster that start with `prefix`.
-pub(crate) async fn export_cluster(
+pub async fn export_cluster(
     prefix: &str,
     point: &ListingPointFlags,
     connection: &ClusterFlags,

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel, Request, WriteRequest};
+use conclave_security::security::client_name;
 use conclave_shared::api::login::split_login_name;
 use conclave_shared::limits::CLIENT_LABEL_BYTES;
 use conclave_shared::{KeyHistory, KeyVersion, RequestOutcome};
@@ -16,11 +17,10 @@ use super::key_name::{self, KeyArgument};
 use super::names::NameFlags;
 use super::terminal::{Table, print_line, wall_time};
 use super::{CommandResult, folders, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::security::client_name;
+use crate::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct HistoryFlags {
+pub struct HistoryFlags {
     /// The key.
     #[arg(required_unless_present_any = ["prefix", "by"])]
     key: Option<OsString>,
@@ -45,7 +45,7 @@ pub(in crate::cli) struct HistoryFlags {
 /// The name of a token or client certificate. A node puts it at the start of each client label, where
 /// it is followed by `/` and whatever the client calls itself.
 #[derive(Debug, Clone)]
-pub(super) struct Author(String);
+pub(crate) struct Author(String);
 
 impl Author {
     fn parse(text: &str) -> Result<Self, &'static str> {
@@ -60,12 +60,12 @@ impl Author {
 
     /// Returns the text that all of the author's labels contain. The hint in a log-in's name changes
     /// with the person's email address, so only the hash counts.
-    pub(super) fn lasting_part(&self) -> &str {
+    pub(crate) fn lasting_part(&self) -> &str {
         split_login_name(&self.0).map_or(&self.0, |(_, hash)| hash)
     }
 
     /// Returns true if a change with this client label is the author's.
-    pub(super) fn has_written(&self, label: Option<&str>) -> bool {
+    pub(crate) fn has_written(&self, label: Option<&str>) -> bool {
         let Some(name) = label.and_then(|label| label.split('/').next()) else {
             return false;
         };
@@ -75,7 +75,7 @@ impl Author {
         }
     }
 
-    pub(super) fn say_none_found(&self) {
+    pub(crate) fn say_none_found(&self) {
         say(&format!(
             "no kept change is by `{}`; --by takes a token's whole name, which --whole-names shows",
             self.0
@@ -93,7 +93,7 @@ fn versions(cluster: &Conclave, key: &[u8], level: ReadLevel) -> Request {
     request.query_key("key", key).query("level", level)
 }
 
-pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
+pub(crate) async fn history(flags: HistoryFlags) -> CommandResult {
     let (by, connection) = (flags.by.as_ref(), &flags.connection);
     if connection.client.is_some() {
         say(
@@ -187,7 +187,7 @@ fn row(version: &KeyVersion, names: NameFlags) -> [String; 4] {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UndoFlags {
+pub struct UndoFlags {
     #[command(flatten)]
     key: KeyArgument,
     /// Go back to the key as it was at this revision, with its deadline or lease [default: before its last change].
@@ -197,7 +197,7 @@ pub(in crate::cli) struct UndoFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
+pub(crate) async fn undo(flags: UndoFlags) -> CommandResult {
     let (cluster, key) = (flags.write.open()?, &flags.key.bytes()?);
     if let Some(revision) = flags.to {
         return flags.write.send(cluster.restore_bytes(key, revision)).await;
@@ -222,7 +222,7 @@ pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
 
 /// Returns the revision of the write with this id, if it was applied. A repetition must take back
 /// the same change as that write did, or it would be a different request.
-pub(super) async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, ToolError> {
+pub(crate) async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, ToolError> {
     let path = format!(
         "/api/requests/{}",
         utf8_percent_encode(id, NON_ALPHANUMERIC)

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::units::duration_flag;
 use conclave_client::{Conclave, HeldLease};
 
 use super::check::CheckFlags;
@@ -12,10 +13,9 @@ use super::connection::{ClusterFlags, GuardFlags, positive};
 use super::registration::{KeyToHold, Registration, ServiceCheck, is_lock_lost};
 use super::supervise::{SignalFlags, Supervised, SupervisedExit, Supervisor};
 use super::{CommandResult, job};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::units::duration_flag;
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The key is stored under a lease, which is renewed while COMMAND runs and revoked at its end. COMMAND
 gets CONCLAVE_LEASE, CONCLAVE_ADDR and the credentials. It is stopped if the lease is lost.
 
@@ -45,7 +45,7 @@ const CHECK_HELP: &str =
     mut_arg("check", |check| check.requires("keep_running").conflicts_with("create").help(CHECK_HELP)),
     mut_arg("check_timeout", |timeout| timeout.default_value("5s"))
 )]
-pub(in crate::cli) struct HoldFlags {
+pub struct HoldFlags {
     /// The key.
     key: String,
     /// The value.
@@ -97,7 +97,7 @@ impl HoldFlags {
     }
 }
 
-pub(super) async fn run(mut flags: HoldFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: HoldFlags) -> CommandResult {
     // The service would otherwise run for ever without being registered.
     if let Some(code) = flags.check.check().and_then(|it| it.report_unusable()) {
         return Ok(code);

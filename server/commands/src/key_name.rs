@@ -6,13 +6,13 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use conclave_shared::limits;
+use conclave_state::Key;
 use serde_json::{Value, json};
 
-use crate::cli::client::tool::{Status, ToolError};
-use crate::state::Key;
+use crate::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
-pub(super) struct KeyArgument {
+pub(crate) struct KeyArgument {
     /// The key.
     key: OsString,
     /// KEY is in base64, as --json prints a binary key.
@@ -21,12 +21,12 @@ pub(super) struct KeyArgument {
 }
 
 impl KeyArgument {
-    pub(super) fn bytes(&self) -> Result<Vec<u8>, ToolError> {
+    pub(crate) fn bytes(&self) -> Result<Vec<u8>, ToolError> {
         decode(&self.key, self.key_base64)
     }
 }
 
-pub(super) fn decode(argument: &OsStr, is_base64: bool) -> Result<Vec<u8>, ToolError> {
+pub(crate) fn decode(argument: &OsStr, is_base64: bool) -> Result<Vec<u8>, ToolError> {
     if !is_base64 {
         return Ok(argument.as_encoded_bytes().to_vec());
     }
@@ -40,25 +40,25 @@ pub(super) fn decode(argument: &OsStr, is_base64: bool) -> Result<Vec<u8>, ToolE
         })
 }
 
-pub(super) fn of_multi(key: &[u8]) -> Result<&str, ToolError> {
+pub(crate) fn of_multi(key: &[u8]) -> Result<&str, ToolError> {
     str::from_utf8(key)
         .map_err(|_binary| ToolError::new(Status::Usage, "a multi-master key must be UTF-8"))
 }
 
 /// Returns the name for display, which must not be sent as a key.
-pub(super) fn shown(key: &[u8]) -> String {
+pub(crate) fn shown(key: &[u8]) -> String {
     Key::bound(key).shown().into_owned()
 }
 
 /// Returns the key as text if a native put can write a key of this length and encoding.
-pub(super) fn short_text(key: &[u8]) -> Option<&str> {
+pub(crate) fn short_text(key: &[u8]) -> Option<&str> {
     str::from_utf8(key)
         .ok()
         .filter(|text| text.len() <= limits::KEY_BYTES)
 }
 
 /// Returns an operation of a transaction, such as `delete`, on this key.
-pub(super) fn operation(name: &str, key: &[u8]) -> Value {
+pub(crate) fn operation(name: &str, key: &[u8]) -> Value {
     match short_text(key) {
         Some(text) => json!({"op": name, "key": text}),
         None => json!({"op": name, "key_base64": BASE64_STANDARD.encode(key)}),

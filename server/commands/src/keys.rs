@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::units::duration_flag;
 use conclave_shared::limits;
 use conclave_shared::text::decode;
 
@@ -14,11 +15,10 @@ use super::connection::{ClusterFlags, WriteFlags};
 use super::key_name::{self, KeyArgument};
 use super::terminal::{print, print_line, print_value};
 use super::{CommandResult, NO, multi, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::units::duration_flag;
+use crate::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct GetFlags {
+pub struct GetFlags {
     #[command(flatten)]
     key: KeyArgument,
     /// Print this instead if the key does not exist.
@@ -46,7 +46,7 @@ pub(in crate::cli) struct GetFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn get(flags: GetFlags) -> CommandResult {
+pub(crate) async fn get(flags: GetFlags) -> CommandResult {
     let (key, cluster) = (flags.key.bytes()?, flags.connection.open()?);
     let found = if flags.multi {
         multi::get(&cluster, key_name::of_multi(&key)?, flags.json).await?
@@ -79,7 +79,7 @@ pub(super) async fn get(flags: GetFlags) -> CommandResult {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct PutFlags {
+pub struct PutFlags {
     /// The key.
     key: String,
     /// The value [default: standard input]. Write -- before a value that starts with a dash.
@@ -137,7 +137,7 @@ fn value_to_put(flags: &PutFlags) -> Result<Vec<u8>, ToolError> {
     Ok(value)
 }
 
-pub(super) async fn put(flags: PutFlags) -> CommandResult {
+pub(crate) async fn put(flags: PutFlags) -> CommandResult {
     let value = value_to_put(&flags)?;
     if flags.multi {
         let content = Some((value, flags.content_type.as_deref()));
@@ -160,7 +160,7 @@ pub(super) async fn put(flags: PutFlags) -> CommandResult {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct TxnFlags {
+pub struct TxnFlags {
     /// The transaction [default: standard input].
     file: Option<PathBuf>,
     /// Change nothing, and print what would happen.
@@ -170,7 +170,7 @@ pub(in crate::cli) struct TxnFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn txn(flags: TxnFlags) -> CommandResult {
+pub(crate) async fn txn(flags: TxnFlags) -> CommandResult {
     let json = read_input(flags.file.as_deref(), limits::BODY_BYTES)?;
     // Under nested locks, the client adds conditions, so it must be able to read the JSON.
     let json = decode(&json).map_err(|error| {
@@ -194,7 +194,7 @@ pub(super) async fn txn(flags: TxnFlags) -> CommandResult {
 }
 
 /// Opens a file, or standard input for `-`.
-pub(crate) fn open_input(path: &Path) -> Result<Box<dyn Read>, ToolError> {
+pub fn open_input(path: &Path) -> Result<Box<dyn Read>, ToolError> {
     if path != Path::new("-") {
         let file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
         return Ok(Box::new(file));

@@ -1,14 +1,14 @@
 //! `conclave leases`: lists the leases, shows one, or revokes one.
 
 use clap::{Args, ValueEnum};
+use conclave_base::util::text::escape_controls;
 use conclave_client::{Conclave, Lease};
 
 use super::CommandResult;
 use super::connection::{ClusterFlags, GuardFlags};
 use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::text::escape_controls;
+use crate::tool::{Status, ToolError};
 
 const HEADINGS: [&str; 5] = ["ID", "TTL", "GRANTED", "KEYS", "OWNER"];
 
@@ -21,7 +21,7 @@ enum LeaseVerb {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeasesFlags {
+pub struct LeasesFlags {
     /// What to do with one lease [default: list the leases].
     #[arg(requires = "lease")]
     action: Option<LeaseVerb>,
@@ -39,7 +39,7 @@ pub(in crate::cli) struct LeasesFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(flags: LeasesFlags) -> CommandResult {
+pub(crate) async fn run(flags: LeasesFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     match flags.action.zip(flags.lease) {
         None => list(&cluster, &flags).await?,

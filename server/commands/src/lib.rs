@@ -1,26 +1,34 @@
-//! The commands that call a running cluster, such as `conclave get`. They use `conclave_client`.
+//! The commands that call a running cluster, such as `conclave get`, and the helpers that they share with
+//! the program's tools.
 //!
-//! Standard output has only the result. Messages go to standard error.
+//! It must not know the node or its ports: it reaches a cluster through `conclave_client`, as any program
+//! does. `export`, `demo` and `completion` need more, so the program defines them.
+//!
+//! Standard output has only the result, and messages go to standard error. Each error has an exit code
+//! of `tool::Status`.
+//!
+//! Read `command.rs` first, which lists the commands, and then `keys.rs`.
 
 mod check;
-pub(super) mod child;
-pub(super) mod connection;
+pub mod child;
+mod command;
+pub mod connection;
 mod counter;
-pub(super) mod credentials;
+pub mod credentials;
 mod data_format;
 mod delete;
 mod env;
 mod erasure;
-pub(super) mod export;
+pub mod export;
 mod folders;
 mod history;
 mod hold;
 mod import;
 mod job;
 mod key_name;
-pub(super) mod keys;
+pub mod keys;
 mod leases;
-pub(super) mod list;
+pub mod list;
 mod lock;
 mod locks;
 mod login;
@@ -30,183 +38,43 @@ mod mirror;
 mod multi;
 mod names;
 mod notices;
-pub(super) mod output_path;
+pub mod output_path;
 mod quotas;
 mod registration;
 mod source;
 mod status;
-pub(super) mod stderr;
-pub(super) mod stored_login;
+pub mod stderr;
+pub mod stored_login;
 mod supervise;
-pub(super) mod terminal;
-pub(super) mod token_list;
-pub(super) mod tool;
+pub mod terminal;
+pub mod token_list;
+pub mod tool;
 mod watch;
 mod watch_state;
 mod whoami;
-pub(super) mod work_folder;
+pub mod work_folder;
 
 use std::process::ExitCode;
 
-use clap::Subcommand;
+use crate::stderr::print_stderr;
+use crate::tool::{Status, ToolError};
 
-use super::client::stderr::print_stderr;
-use super::client::tool::{Status, ToolError};
-
-pub(super) use job::run_helper;
+pub use command::ClusterCommand;
+pub use job::run_helper;
 
 /// A command's exit code, or its error.
-pub(super) type CommandResult = Result<u8, ToolError>;
+pub type CommandResult = Result<u8, ToolError>;
 
 /// The exit code of a command whose answer is no.
 const NO: u8 = Status::No as u8;
 
-pub(super) const EXIT_CODES: &str = "\
+pub const EXIT_CODES: &str = "\
 Exit codes: 0 done, 1 the answer is no, 64 invalid command line, 65 invalid input, 66 no such file,
 69 no node or no leader (nothing was changed), 74 no space, 75 the outcome is unknown, 77 refused,
 78 invalid -c file.";
 
-// A doc comment here would become part of the help.
-#[derive(Debug, Subcommand)]
-pub(super) enum ClusterCommand {
-    /// Prints a key's value.
-    #[command(after_help = EXIT_CODES)]
-    Get(keys::GetFlags),
-    /// Stores a value, and prints its revision.
-    #[command(after_help = EXIT_CODES)]
-    Put(keys::PutFlags),
-    /// Deletes a key, or all keys of a prefix.
-    #[command(after_help = EXIT_CODES)]
-    Del(delete::DelFlags),
-    /// Adds to the number in a key, and prints the sum.
-    #[command(after_help = counter::HELP)]
-    Incr(counter::IncrFlags),
-    /// Lists keys and folders.
-    #[command(after_help = EXIT_CODES)]
-    Ls(list::ListFlags),
-    /// Lists a key's versions or a folder's revisions, the newest first.
-    #[command(after_help = EXIT_CODES)]
-    History(history::HistoryFlags),
-    /// Takes back a key's last change.
-    #[command(after_help = EXIT_CODES)]
-    Undo(history::UndoFlags),
-    /// Compares a folder with an earlier revision, another folder, or files.
-    #[command(after_help = folders::diff::HELP)]
-    Diff(folders::diff::DiffFlags),
-    /// Stores a directory or a file's keys in a folder, as one revision.
-    #[command(after_help = folders::apply::HELP)]
-    Apply(folders::apply::ApplyFlags),
-    /// Makes a folder what it was earlier, or takes back one revision.
-    #[command(after_help = folders::rollback::HELP)]
-    Rollback(folders::rollback::RollbackFlags),
-    /// Copies a key or a folder.
-    #[command(after_help = folders::copy::HELP)]
-    Cp(folders::copy::CopyFlags),
-    /// Renames a key or a folder.
-    #[command(after_help = folders::copy::HELP)]
-    Mv(folders::copy::CopyFlags),
-    /// Keeps a folder as files, and runs a command after each change.
-    #[command(after_help = mirror::HELP)]
-    Mirror(mirror::MirrorFlags),
-    /// Runs a command with a folder's keys as variables, or prints them for a shell.
-    #[command(after_help = env::HELP)]
-    Env(env::EnvFlags),
-    /// Runs a transaction, given as the JSON of /api/txn.
-    #[command(after_help = EXIT_CODES)]
-    Txn(keys::TxnFlags),
-    /// Prints changes, or runs a command after them.
-    #[command(after_help = watch::HELP)]
-    Watch(watch::WatchFlags),
-    /// Runs a command while a lock is held.
-    #[command(after_help = lock::HELP)]
-    Lock(lock::LockFlags),
-    /// Lists the locks that are held.
-    #[command(after_help = EXIT_CODES)]
-    Locks(locks::LocksFlags),
-    /// Breaks a lock, or ends the grant of one of its holders.
-    #[command(after_help = EXIT_CODES)]
-    Unlock(locks::UnlockFlags),
-    /// Keeps a key while a command runs.
-    #[command(after_help = hold::HELP)]
-    Hold(hold::HoldFlags),
-    /// Lists the leases, shows one, or revokes one.
-    #[command(after_help = EXIT_CODES)]
-    Leases(leases::LeasesFlags),
-    /// Stores the keys of an export of Conclave, etcd or Consul.
-    #[command(after_help = import::HELP)]
-    Import(import::ImportFlags),
-    /// Shows the space that a prefix takes, its largest folders, and its quotas.
-    #[command(after_help = quotas::USAGE_HELP)]
-    Usage(quotas::UsageFlags),
-    /// Sets or removes the limit on the space of a prefix.
-    #[command(after_help = quotas::QUOTA_HELP)]
-    Quota(quotas::QuotaFlags),
-    /// Erases the earlier versions of all keys, for good.
-    #[command(after_help = erasure::HELP)]
-    EraseHistory(erasure::EraseFlags),
-    /// Shows the cluster's health and its members.
-    #[command(after_help = status::HELP)]
-    Status(status::StatusFlags),
-    /// Lists or changes the members.
-    #[command(after_help = EXIT_CODES)]
-    Members(members::MembersFlags),
-    /// Prints the cluster's data format.
-    #[command(after_help = data_format::HELP)]
-    Format(data_format::DataFormatFlags),
-    /// Exits with 0 if a node is ready, else with 1.
-    Ready(members::ReadyFlags),
-    /// Gets a token from an identity provider, for a person or a machine.
-    #[command(after_help = login::HELP)]
-    Login(login::LoginFlags),
-    /// Deletes the token that login has stored for --addr.
-    #[command(after_help = login::LOGOUT_HELP)]
-    Logout(login::LogoutFlags),
-    /// Prints the name, the present permissions and the expiry of your token.
-    #[command(after_help = whoami::HELP)]
-    Whoami(whoami::WhoamiFlags),
-}
-
-impl ClusterCommand {
-    pub(super) async fn run(self) -> CommandResult {
-        match self {
-            Self::Get(flags) => keys::get(flags).await,
-            Self::Put(flags) => keys::put(flags).await,
-            Self::Del(flags) => delete::run(flags).await,
-            Self::Incr(flags) => counter::run(flags).await,
-            Self::Ls(flags) => list::run(flags).await,
-            Self::History(flags) => history::history(flags).await,
-            Self::Undo(flags) => history::undo(flags).await,
-            Self::Diff(flags) => folders::diff::run(flags).await,
-            Self::Apply(flags) => folders::apply::run(flags).await,
-            Self::Rollback(flags) => folders::rollback::run(flags).await,
-            Self::Cp(flags) => folders::copy::run(flags, false).await,
-            Self::Mv(flags) => folders::copy::run(flags, true).await,
-            Self::Mirror(flags) => mirror::run(flags).await,
-            Self::Env(flags) => env::run(flags).await,
-            Self::Txn(flags) => keys::txn(flags).await,
-            Self::Watch(flags) => watch::run(flags).await,
-            Self::Lock(flags) => lock::run(flags).await,
-            Self::Locks(flags) => locks::list(flags).await,
-            Self::Unlock(flags) => locks::unlock(flags).await,
-            Self::Hold(flags) => hold::run(flags).await,
-            Self::Leases(flags) => leases::run(flags).await,
-            Self::Import(flags) => import::run(flags).await,
-            Self::Usage(flags) => quotas::usage(flags).await,
-            Self::Quota(flags) => quotas::quota(flags).await,
-            Self::EraseHistory(flags) => erasure::run(flags).await,
-            Self::Status(flags) => status::status(flags).await,
-            Self::Members(flags) => members::members(flags).await,
-            Self::Format(flags) => data_format::run(flags).await,
-            Self::Ready(flags) => members::ready(flags).await,
-            Self::Login(flags) => Box::pin(login::login(flags)).await,
-            Self::Logout(flags) => login::logout(&flags),
-            Self::Whoami(flags) => whoami::run(flags).await,
-        }
-    }
-}
-
 /// Runs a command on this thread, which must be the main thread: see `child`.
-pub(super) fn block_on(command: impl Future<Output = CommandResult>) -> ExitCode {
+pub fn block_on(command: impl Future<Output = CommandResult>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
@@ -226,7 +94,7 @@ pub(super) fn block_on(command: impl Future<Output = CommandResult>) -> ExitCode
 }
 
 fn refuse_on_windows(what: &str) -> Result<(), ToolError> {
-    if crate::platform::IS_WINDOWS {
+    if conclave_base::platform::IS_WINDOWS {
         return Err(ToolError::new(
             Status::Usage,
             format!("{what} is not available on Windows: use WSL"),
@@ -236,6 +104,6 @@ fn refuse_on_windows(what: &str) -> Result<(), ToolError> {
 }
 
 /// Writes a message to standard error.
-pub(super) fn say(text: &str) {
+pub fn say(text: &str) {
     print_stderr(&format!("conclave: {text}"));
 }

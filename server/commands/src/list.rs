@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use clap::Args;
+use conclave_base::util::text::escape_controls;
 use conclave_client::{Conclave, Listing, Page, Record};
 use conclave_shared::api::multi::MultiKey;
 
@@ -10,16 +11,15 @@ use super::connection::ClusterFlags;
 use super::names::NameFlags;
 use super::terminal::{Table, print, print_line, seconds, wall_time};
 use super::{CommandResult, key_name, multi, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::text::escape_controls;
+use crate::tool::{Status, ToolError};
 
 /// Most listings in a row whose revision leaves the history before they end.
-pub(super) const MAX_LISTINGS: usize = 3;
+pub(crate) const MAX_LISTINGS: usize = 3;
 /// Size of the JSON that is read before any is printed. Until then, a listing can start over.
 const READ_AHEAD_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ListFlags {
+pub struct ListFlags {
     /// List the names that start with this.
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -54,7 +54,7 @@ pub(in crate::cli) struct ListFlags {
 
 /// The point in the history that is listed.
 #[derive(Debug, Args)]
-pub(crate) struct ListingPointFlags {
+pub struct ListingPointFlags {
     /// Read the keys as they were at this revision.
     #[arg(long, value_name = "N", conflicts_with = "at")]
     revision: Option<u64>,
@@ -64,11 +64,11 @@ pub(crate) struct ListingPointFlags {
 }
 
 impl ListingPointFlags {
-    pub(super) const fn is_now(&self) -> bool {
+    pub(crate) const fn is_now(&self) -> bool {
         self.revision.is_none() && self.at.is_none()
     }
 
-    pub(super) fn list(&self, cluster: &Conclave, prefix: &str) -> Listing {
+    pub fn list(&self, cluster: &Conclave, prefix: &str) -> Listing {
         let listing = cluster.list(prefix);
         match (self.revision, &self.at) {
             // A mistyped revision may lie in the future, and `revision` would wait for it.
@@ -80,7 +80,7 @@ impl ListingPointFlags {
 }
 
 /// The pages of a listing that is printed.
-pub(super) struct PrintedListing {
+pub(crate) struct PrintedListing {
     listing: Listing,
     ahead: VecDeque<Page>,
     /// The revision of the last page that was returned.
@@ -89,7 +89,7 @@ pub(super) struct PrintedListing {
 
 impl PrintedListing {
     /// Reads the first pages, and starts over if their revision is gone.
-    pub(super) async fn start(list: impl Fn() -> Listing) -> Result<Self, ToolError> {
+    pub(crate) async fn start(list: impl Fn() -> Listing) -> Result<Self, ToolError> {
         let (mut listing, mut ahead) = (list(), VecDeque::<Page>::new());
         let (mut listings, mut bytes) = (1, 0);
         while bytes < READ_AHEAD_BYTES
@@ -113,7 +113,7 @@ impl PrintedListing {
     }
 
     /// Returns the next page. Calls `tell` if it has another revision than the page before.
-    pub(super) async fn next_page(
+    pub(crate) async fn next_page(
         &mut self,
         tell: impl Fn(&str),
     ) -> Result<Option<Page>, ToolError> {
@@ -228,7 +228,7 @@ impl NamePrinter<'_> {
     }
 }
 
-pub(super) async fn run(flags: ListFlags) -> CommandResult {
+pub(crate) async fn run(flags: ListFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let mut printer = NamePrinter {
         flags: &flags,

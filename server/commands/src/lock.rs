@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::units::duration_flag;
 use conclave_client::{Conclave, ErrorKind, Held, Queued};
 use conclave_shared::{LockInfo, limits};
 use serde_json::Value;
@@ -15,10 +16,9 @@ use super::connection::{ClusterFlags, GuardFlags, positive};
 use super::supervise::{SignalFlags, SupervisedExit, Supervisor};
 use super::terminal::seconds;
 use super::{CommandResult, job, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::units::duration_flag;
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 COMMAND gets CONCLAVE_LOCK, CONCLAVE_LOCK_TOKEN, CONCLAVE_LOCK_GUARD, CONCLAVE_ADDR and the
 credentials. Its conclave commands that write, such as put, txn and apply, are refused once
 this or a surrounding lock is lost. All processes that it has started are stopped then.
@@ -37,7 +37,7 @@ Exit codes: that of COMMAND, or 64 invalid command line, 69 no node or no leader
 126 and 127 COMMAND cannot be run.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LockFlags {
+pub struct LockFlags {
     /// The lock's name.
     name: String,
     /// The most holders that this command accepts, itself included; 1 to 1000.
@@ -72,7 +72,7 @@ pub(in crate::cli) struct LockFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(mut flags: LockFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: LockFlags) -> CommandResult {
     let _copies = flags.connection.credentials.copy_pipes()?;
     let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after, flags.signals)?;
     let cluster = flags.guard.apply(flags.connection.open()?);

@@ -11,10 +11,10 @@ use super::CommandResult;
 use super::connection::{ClusterFlags, WriteFlags};
 use super::names::NameFlags;
 use super::terminal::{Table, print_line, seconds};
-use crate::cli::client::tool::{Status, ToolError};
+use crate::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LocksFlags {
+pub struct LocksFlags {
     /// List the locks whose names start with this.
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -32,7 +32,7 @@ struct RawLocks {
     locks: Vec<Box<RawValue>>,
 }
 
-pub(super) async fn list(flags: LocksFlags) -> CommandResult {
+pub(crate) async fn list(flags: LocksFlags) -> CommandResult {
     let request = flags.connection.open()?.request("GET", "/api/locks");
     let request = request
         .query("prefix", &flags.prefix)
@@ -70,7 +70,7 @@ fn rows(lock: &LockInfo, names: NameFlags) -> impl Iterator<Item = [String; 6]> 
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UnlockFlags {
+pub struct UnlockFlags {
     /// The lock's name.
     name: String,
     /// End only the grant with this fencing token, as conclave locks shows it. Required if there are several holders.
@@ -80,7 +80,7 @@ pub(in crate::cli) struct UnlockFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn unlock(flags: UnlockFlags) -> CommandResult {
+pub(crate) async fn unlock(flags: UnlockFlags) -> CommandResult {
     let cluster = flags.write.open()?;
     let write = flags.write.named(match flags.if_token {
         Some(token) => cluster.break_grant(&flags.name, token),

@@ -4,17 +4,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::rough_duration;
+use conclave_security::login::{Entitlement, LoginFile, ProviderClaims};
+use conclave_security::security::read_text;
 use conclave_shared::api::login::LoginRule;
 
 use super::tool::{Status, ToolError};
-use crate::login::{Entitlement, LoginFile, ProviderClaims};
-use crate::runtime::clock;
-use crate::security::read_text;
-use crate::util::text::escape_controls;
-use crate::util::units::rough_duration;
 
 #[derive(Debug, Args)]
-pub(super) struct LoginRulesArgs {
+pub(crate) struct LoginRulesArgs {
     /// The file that a node would get with -login.
     #[arg(long, value_name = "FILE")]
     file: PathBuf,
@@ -24,7 +24,7 @@ pub(super) struct LoginRulesArgs {
 }
 
 /// Returns the rules, or the grant for the claims. Calls nobody, and blocks.
-pub(super) fn report(args: &LoginRulesArgs) -> Result<String, ToolError> {
+pub(crate) fn report(args: &LoginRulesArgs) -> Result<String, ToolError> {
     let file = LoginFile::read(&args.file).map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => {
             let text = format!("a node would refuse `{}`: {error}", args.file.display());

@@ -3,6 +3,9 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::duration_flag;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::cluster::{MemberPlan, MemberState, TransferResult};
 use conclave_shared::{ClusterStatus, MemberStatus, Role};
@@ -12,15 +15,12 @@ use serde_json::json;
 use super::connection::ClusterFlags;
 use super::terminal::{Table, print_line};
 use super::{CommandResult, NO};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::runtime::clock;
-use crate::util::text::escape_controls;
-use crate::util::units::duration_flag;
+use crate::tool::{Status, ToolError};
 
 /// Pause between two probes of `ready --wait`.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
+pub(crate) fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
     let applied = |member: &MemberStatus| Some(member.status.as_ref()?.applied_index);
     let newest = view.members.iter().filter_map(applied).max().unwrap_or(0);
     let row = |member: &MemberStatus| {
@@ -62,7 +62,7 @@ enum MemberVerb {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MembersFlags {
+pub struct MembersFlags {
     /// The change to make [default: list the members].
     #[arg(requires = "name")]
     action: Option<MemberVerb>,
@@ -119,7 +119,7 @@ fn change(cluster: &Conclave, flags: &MembersFlags) -> conclave_client::Request 
     request
 }
 
-pub(super) async fn members(flags: MembersFlags) -> CommandResult {
+pub(crate) async fn members(flags: MembersFlags) -> CommandResult {
     let response = change(&flags.connection.open()?, &flags).send().await?;
     let (text, is_allowed) = match flags.action {
         None if !flags.json => return print_members(&response.json()?).map(|()| 0),
@@ -139,7 +139,7 @@ pub(super) async fn members(flags: MembersFlags) -> CommandResult {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ReadyFlags {
+pub struct ReadyFlags {
     /// Keep asking for this time.
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = duration_flag)]
     wait: Duration,
@@ -150,7 +150,7 @@ pub(in crate::cli) struct ReadyFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn ready(flags: ReadyFlags) -> CommandResult {
+pub(crate) async fn ready(flags: ReadyFlags) -> CommandResult {
     let (node, began) = (flags.connection.builder()?.direct().build()?, clock::now());
     let path = match (flags.live, flags.connection.level) {
         (true, _) => "/livez",

@@ -9,11 +9,11 @@ use serde_json::value::RawValue;
 use super::CommandResult;
 use super::connection::WriteFlags;
 use super::terminal::print_line;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::tool::{Status, ToolError};
 
 const KEYS: &str = "/api/multi/keys";
 
-pub(super) async fn get(
+pub(crate) async fn get(
     cluster: &Conclave,
     key: &str,
     is_json: bool,
@@ -31,7 +31,7 @@ pub(super) async fn get(
 }
 
 /// Stores a value with its type, or deletes the key.
-pub(super) async fn write(
+pub(crate) async fn write(
     flags: &WriteFlags,
     key: &str,
     content: Option<(Vec<u8>, Option<&str>)>,
@@ -57,7 +57,7 @@ pub(super) async fn write(
 }
 
 /// Returns the keys after `after` as the API's JSON, and whether more follow.
-pub(super) async fn page(
+pub(crate) async fn page(
     cluster: &Conclave,
     prefix: &str,
     after: &str,

@@ -6,7 +6,7 @@ use clap::Args;
 use conclave_shared::api::login::readable_name;
 
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct NameFlags {
+pub(crate) struct NameFlags {
     /// Show the whole names of those who have logged in, as a pipe and --json always do.
     #[arg(long)]
     whole_names: bool,
@@ -14,7 +14,7 @@ pub(super) struct NameFlags {
 
 impl NameFlags {
     /// Returns the cell for a token's name, or for a client label that begins with one.
-    pub(super) fn cell(self, label: Option<&str>) -> String {
+    pub(crate) fn cell(self, label: Option<&str>) -> String {
         match label {
             None => "-".to_owned(),
             Some(label) if self.whole_names || !io::stdout().is_terminal() => label.to_owned(),

@@ -20,7 +20,7 @@ const REASON_MAX_AGE: Duration = Duration::from_secs(10);
 
 /// Keeps the error of the last failed attempt, as the reason for an outage.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Notices(Arc<Mutex<FailedAttempts>>);
+pub(crate) struct Notices(Arc<Mutex<FailedAttempts>>);
 
 #[derive(Debug, Default)]
 struct FailedAttempts {
@@ -34,7 +34,7 @@ struct FailedAttempts {
 
 impl Notices {
     /// Returns the handler of failed attempts. It tells a terminal once why the command is slow.
-    pub(super) fn on_retry(&self, addresses: &str) -> impl Fn(&Error) + use<> {
+    pub(crate) fn on_retry(&self, addresses: &str) -> impl Fn(&Error) + use<> {
         let words = addresses
             .split([',', ' ', '\n', '\r'])
             .filter(|it| !it.is_empty());
@@ -49,7 +49,7 @@ impl Notices {
             // A second refusal at one address means that all others have been tried.
             let is_round_over = error.known_cause() == Some(ErrorCause::NothingListens)
                 && (!attempts.refused.insert(error.to_string())
-                    || crate::platform::REFUSAL_DELAY > NOTICE_AFTER);
+                    || conclave_base::platform::REFUSAL_DELAY > NOTICE_AFTER);
             let notice = if is_round_over && attempts.refused.len() >= given.len() {
                 let given = Vec::from_iter(given.iter().cloned()).join(", ");
                 format!(
@@ -66,7 +66,7 @@ impl Notices {
     }
 
     /// Returns the handler of outages, for a command that waits for the cluster.
-    pub(super) fn on_outage(&self) -> impl Fn(Availability) + use<> {
+    pub(crate) fn on_outage(&self) -> impl Fn(Availability) + use<> {
         let notices = self.clone();
         move |availability| match availability {
             Availability::Away => notices.begin_outage(),
@@ -75,12 +75,12 @@ impl Notices {
     }
 
     /// Returns the error of a recent attempt.
-    pub(super) fn take_reason(&self) -> Option<Error> {
+    pub(crate) fn take_reason(&self) -> Option<Error> {
         let (error, at) = self.0.lock().last.take()?;
         (uptime() - at < REASON_MAX_AGE).then_some(error)
     }
 
-    pub(super) fn begin_outage(&self) {
+    pub(crate) fn begin_outage(&self) {
         self.begin_trouble(&match self.take_reason() {
             Some(error) if is_refusal(&error) => {
                 format!("the cluster refuses requests; still trying: {error}")
@@ -90,14 +90,14 @@ impl Notices {
         });
     }
 
-    pub(super) fn end_outage(&self) {
+    pub(crate) fn end_outage(&self) {
         if self.end_trouble() {
             say("the cluster is back");
         }
     }
 
     /// Prints a warning, unless trouble has begun already. Returns true if it was printed.
-    pub(super) fn begin_trouble(&self, text: &str) -> bool {
+    pub(crate) fn begin_trouble(&self, text: &str) -> bool {
         let is_new = !std::mem::replace(&mut self.0.lock().is_in_trouble, true);
         if is_new {
             say(&format!("warning: {text}"));
@@ -105,12 +105,12 @@ impl Notices {
         is_new
     }
 
-    pub(super) fn is_in_trouble(&self) -> bool {
+    pub(crate) fn is_in_trouble(&self) -> bool {
         self.0.lock().is_in_trouble
     }
 
     /// Returns true if there was trouble. The caller then says that it has ended.
-    pub(super) fn end_trouble(&self) -> bool {
+    pub(crate) fn end_trouble(&self) -> bool {
         std::mem::take(&mut self.0.lock().is_in_trouble)
     }
 }

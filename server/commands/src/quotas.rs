@@ -4,17 +4,17 @@ use std::io::{self, IsTerminal as _};
 
 use bytesize::ByteSize;
 use clap::{Args, ValueEnum};
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units;
 use conclave_client::{Conclave, QuotaInfo, Usage};
 use serde_json::json;
 
 use super::connection::{ClusterFlags, GuardFlags};
 use super::terminal::{Table, print_line};
 use super::{CommandResult, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::text::escape_controls;
-use crate::util::units;
+use crate::tool::{Status, ToolError};
 
-pub(super) const USAGE_HELP: &str = "\
+pub(crate) const USAGE_HELP: &str = "\
 The first row is the total. The 100 largest folders follow, and then each quota that can refuse a
 key of the prefix. A size counts names and values; a quota also counts a fixed overhead for each key.
 A pipe gets the sizes in bytes.
@@ -25,7 +25,7 @@ Examples:
 
 Exit codes: 0 done, 64 invalid command line, 69 no node or no leader, 77 refused, 78 invalid -c file.";
 
-pub(super) const QUOTA_HELP: &str = "\
+pub(crate) const QUOTA_HELP: &str = "\
 A write that would take the prefix above its quota is refused. Deletes, and writes that do not grow
 the prefix, always pass. Quotas may nest. This command needs admin; conclave usage shows the quotas.
 
@@ -38,7 +38,7 @@ Exit codes: 0 done, 1 there is no such quota, 64 invalid command line, 65 too ma
 78 invalid -c file.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UsageFlags {
+pub struct UsageFlags {
     /// Measure the keys that start with this.
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -49,7 +49,7 @@ pub(in crate::cli) struct UsageFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn usage(flags: UsageFlags) -> CommandResult {
+pub(crate) async fn usage(flags: UsageFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let (usage, quotas) = tokio::join!(cluster.usage(&flags.prefix), cluster.quotas(&flags.prefix));
     let (usage, quotas) = (usage?, quotas?);
@@ -114,7 +114,7 @@ enum QuotaVerb {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct QuotaFlags {
+pub struct QuotaFlags {
     /// The change to make.
     action: QuotaVerb,
     /// The quota counts the keys that start with this.
@@ -135,7 +135,7 @@ fn parse_size(text: &str) -> Result<u64, &'static str> {
     units::size(text).ok_or("expected a size such as 65536, 50M or 50MiB")
 }
 
-pub(super) async fn quota(flags: QuotaFlags) -> CommandResult {
+pub(crate) async fn quota(flags: QuotaFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     let refuse = |text| Err(ToolError::new(Status::Usage, text));
     match (flags.action, flags.size) {

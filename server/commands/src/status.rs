@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::rough_duration;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::verdict::{HealthVerdict, Tone};
@@ -14,11 +16,9 @@ use super::connection::ClusterFlags;
 use super::members::print_members;
 use super::terminal::print_line;
 use super::{CommandResult, NO, erasure, say};
-use crate::cli::client::tool::ToolError;
-use crate::util::text::escape_controls;
-use crate::util::units::rough_duration;
+use crate::tool::ToolError;
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 Exit codes: 0 the cluster takes writes, even if a voter is down or a member has a problem,
 1 it takes no writes, has two leaders, its members' data or secrets differ, or the addresses belong
 to several clusters, 64 invalid command line, 69 no node answers, 77 refused, 78 invalid -c file.
@@ -32,7 +32,7 @@ const MAX_CONCURRENT_PROBES: usize = 16;
 type AddressProbe<'a> = (&'a str, conclave_client::Result<NodeStatus>);
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct StatusFlags {
+pub struct StatusFlags {
     /// Print the JSON of /api/cluster.
     #[arg(long)]
     json: bool,
@@ -41,7 +41,7 @@ pub(in crate::cli) struct StatusFlags {
 }
 
 /// Prints the status, and returns the exit code that [`HELP`] describes.
-pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
+pub(crate) async fn status(mut flags: StatusFlags) -> CommandResult {
     let _copies = flags.connection.credentials.copy_pipes()?;
     let cluster = flags.connection.open()?;
     let (own, response) = loop {

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ArgMatches;
+use conclave_base::platform::IS_WINDOWS;
 use sha2::{Digest as _, Sha256};
 
 use super::tool::{Status, ToolError};
-use crate::platform::IS_WINDOWS;
 
 /// The ids of the flag that names a command's nodes. A command may use a later id for something else.
 const ADDRESS_FLAGS: [&str; 3] = ["addr", "at", "from"];
@@ -52,7 +52,7 @@ pub(crate) fn path_for(addresses: &str) -> Result<PathBuf, ToolError> {
 }
 
 /// Returns the stored token that a command with these flags uses, if any.
-pub(crate) fn for_command(flags: &ArgMatches) -> Option<PathBuf> {
+pub fn for_command(flags: &ArgMatches) -> Option<PathBuf> {
     let is_given = |id| flags.try_contains_id(id).unwrap_or_default();
     if CREDENTIAL_FLAGS.into_iter().any(is_given) {
         return None;

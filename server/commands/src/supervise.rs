@@ -5,21 +5,21 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::platform::terminal::{has_terminal, wait_for_input};
 use conclave_client::{Held, HeldLease, uptime};
 
 use super::child::{Signal, Signals};
 use super::job::{CommandJob, is_reload};
 use super::say;
 use super::terminal::print_line;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform::terminal::{has_terminal, wait_for_input};
+use crate::tool::{Status, ToolError};
 
 const DEFAULT_KILL_AFTER: Duration = Duration::from_secs(5);
 /// Standard input that ends within this time was probably not meant to hold anything.
 const SHORT_INPUT_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct SignalFlags {
+pub(crate) struct SignalFlags {
     /// Without a command: hold until a signal, and do not read standard input.
     #[arg(long, conflicts_with = "command")]
     until_signal: bool,
@@ -30,7 +30,7 @@ pub(super) struct SignalFlags {
 }
 
 /// A lock or lease that is renewed in the background.
-pub(in crate::cli) trait Supervised {
+pub(crate) trait Supervised {
     /// The error code of a release that comes too late.
     const LOST: &str;
     /// The start of the message about a release that has failed.
@@ -88,9 +88,9 @@ impl Supervised for HeldLease {
 }
 
 /// An exit code, or `None` if the lock or lease was lost.
-pub(super) type SupervisedExit = Result<Option<u8>, ToolError>;
+pub(crate) type SupervisedExit = Result<Option<u8>, ToolError>;
 
-pub(super) struct Supervisor {
+pub(crate) struct Supervisor {
     signals: Signals,
     flags: SignalFlags,
     had_terminal: bool,
@@ -100,7 +100,7 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     /// Takes the flags `--ttl` and `--kill-after`.
-    pub(super) fn new(
+    pub(crate) fn new(
         ttl: Duration,
         kill_after: Option<Duration>,
         flags: SignalFlags,
@@ -123,7 +123,7 @@ impl Supervisor {
     }
 
     /// Returns the next signal that ends a wait before the command runs.
-    pub(super) async fn cancelled(&mut self) -> Signal {
+    pub(crate) async fn cancelled(&mut self) -> Signal {
         loop {
             let signal = self.signals.next().await;
             let is_hangup = signal == Signal::HUP && self.had_terminal && !has_terminal();
@@ -140,7 +140,7 @@ impl Supervisor {
     }
 
     /// Prints `number` if there is one, and waits for a signal or the end of standard input.
-    pub(super) async fn wait(
+    pub(crate) async fn wait(
         &mut self,
         held: &impl Supervised,
         number: Option<u64>,
@@ -159,14 +159,14 @@ impl Supervisor {
 
     /// Runs a command of [`job::command`](super::job::command) until it has ended, or `held` is
     /// about to end.
-    pub(super) async fn run(&mut self, held: &impl Supervised, command: Command) -> SupervisedExit {
+    pub(crate) async fn run(&mut self, held: &impl Supervised, command: Command) -> SupervisedExit {
         let job = CommandJob::start(command, self.kill_after, self.flags.signal_command_only)?;
         held.note_start();
         Ok(self.job.insert(job).run(held, &mut self.signals).await)
     }
 
     /// Releases `held`. Returns `exit`, unless `held` turns out to have been lost.
-    pub(super) async fn finish(
+    pub(crate) async fn finish(
         self,
         held: impl Supervised,
         exit: SupervisedExit,

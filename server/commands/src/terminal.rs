@@ -3,13 +3,13 @@
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, UNIX_EPOCH};
 
+use conclave_base::platform::files;
+use conclave_base::util::text::escape_controls;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform::files;
-use crate::util::text::escape_controls;
+use crate::tool::{Status, ToolError};
 
-pub(crate) fn print(bytes: &[u8]) -> Result<(), ToolError> {
+pub fn print(bytes: &[u8]) -> Result<(), ToolError> {
     let mut out = io::stdout().lock();
     out.write_all(bytes)
         .and_then(|()| out.flush())
@@ -22,12 +22,12 @@ pub(crate) fn print(bytes: &[u8]) -> Result<(), ToolError> {
         })
 }
 
-pub(crate) fn print_line(text: &str) -> Result<(), ToolError> {
+pub fn print_line(text: &str) -> Result<(), ToolError> {
     print(format!("{}\n", text.trim_end_matches('\n')).as_bytes())
 }
 
 /// Prints a value as it is. A terminal gets control characters escaped, and a final line end.
-pub(super) fn print_value(value: &[u8]) -> Result<(), ToolError> {
+pub(crate) fn print_value(value: &[u8]) -> Result<(), ToolError> {
     if !io::stdout().is_terminal() {
         return print(value);
     }
@@ -39,19 +39,19 @@ pub(super) fn print_value(value: &[u8]) -> Result<(), ToolError> {
 }
 
 /// Escapes all control characters but tabs.
-pub(super) fn escape_line(line: &str) -> String {
+pub(crate) fn escape_line(line: &str) -> String {
     Vec::from_iter(line.split('\t').map(escape_controls)).join("\t")
 }
 
 /// Prints rows in parts. A terminal gets headings and aligned columns, a pipe gets tabs.
-pub(super) struct Table<const N: usize> {
+pub(crate) struct Table<const N: usize> {
     headings: Option<[&'static str; N]>,
     widths: [usize; N],
     is_aligned: bool,
 }
 
 impl<const N: usize> Table<N> {
-    pub(super) fn new(headings: [&'static str; N]) -> Self {
+    pub(crate) fn new(headings: [&'static str; N]) -> Self {
         let is_aligned = io::stdout().is_terminal();
         Self {
             headings: is_aligned.then_some(headings),
@@ -60,7 +60,7 @@ impl<const N: usize> Table<N> {
         }
     }
 
-    pub(super) fn print(
+    pub(crate) fn print(
         &mut self,
         rows: impl IntoIterator<Item = [String; N]>,
     ) -> Result<(), ToolError> {
@@ -92,26 +92,26 @@ impl<const N: usize> Table<N> {
 }
 
 /// Writes a time in whole seconds, rounded up, or `-`.
-pub(super) fn seconds(time: Option<Duration>) -> String {
+pub(crate) fn seconds(time: Option<Duration>) -> String {
     time.map_or("-".to_owned(), |time| {
         format!("{}s", time.as_millis().div_ceil(1_000))
     })
 }
 
 /// Writes milliseconds since 1970 as in RFC 3339.
-pub(super) fn wall_time(milliseconds: u64) -> String {
+pub(crate) fn wall_time(milliseconds: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(milliseconds)).to_string()
 }
 
 /// Returns a progress bar on standard error. It is drawn only on a terminal.
-pub(super) fn progress(keys: u64) -> ProgressBar {
+pub(crate) fn progress(keys: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {human_pos} of {human_len} keys");
     let bar = ProgressBar::new(keys).with_finish(indicatif::ProgressFinish::AndClear);
     bar.with_style(style.expect("the template is valid"))
 }
 
 /// Makes a file private to which standard output is redirected: the shell has created it with its umask.
-pub(crate) fn make_output_private() {
+pub fn make_output_private() {
     if let Ok(output) = files::standard_output()
         && files::is_on_disk(&output).unwrap_or(false)
     {

@@ -3,16 +3,16 @@
 //! The names are always whole, because `conclave token revoke` needs them so.
 
 use clap::Args;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::date;
 use conclave_shared::api::access::Permission;
 use conclave_shared::api::login::LoginRule;
 use conclave_shared::api::tokens::{TokenKind, TokenList, TokenState};
 
 use super::terminal::{Table, print_line};
-use crate::cli::client::tool::{Report, ToolError};
-use crate::util::text::escape_controls;
-use crate::util::units::date;
+use crate::tool::{Report, ToolError};
 
-pub(in crate::cli) const HELP: &str = "\
+pub const HELP: &str = "\
 Kinds: recorded; offline and login, once a member has seen them in use; certificate, for a name in
 -etcd-client-allow; rule, for a rule of -login. Members count uses since their start.
 Standard error names the members that are missing from the list.
@@ -35,17 +35,17 @@ const HEADINGS: [&str; 7] = [
 
 #[derive(Debug, Args)]
 #[group(skip)]
-pub(in crate::cli) struct ListFlags {
+pub struct ListFlags {
     /// List only those who may do this now, or a part of it, such as write:prod/.
     #[arg(long, value_name = "PERMISSION")]
-    pub(in crate::cli) can: Option<Permission>,
+    pub can: Option<Permission>,
     /// Print the API's JSON.
     #[arg(long)]
     json: bool,
 }
 
 /// Prints the list, and returns the notes for standard error.
-pub(in crate::cli) fn print(mut list: TokenList, flags: &ListFlags) -> Result<Report, ToolError> {
+pub fn print(mut list: TokenList, flags: &ListFlags) -> Result<Report, ToolError> {
     if let Some(wanted) = &flags.can {
         keep_those_who_can(&mut list, wanted);
     }
@@ -168,15 +168,15 @@ fn notes(list: &TokenList) -> Vec<String> {
     notes
 }
 
-pub(in crate::cli) fn permissions_text(allow: &[Permission]) -> String {
+pub fn permissions_text(allow: &[Permission]) -> String {
     escape_controls(&Vec::from_iter(allow.iter().map(ToString::to_string)).join(" "))
 }
 
-pub(super) fn expiry_text(expires_ms: Option<u64>) -> String {
+pub(crate) fn expiry_text(expires_ms: Option<u64>) -> String {
     expires_ms.map_or("never".to_owned(), date)
 }
 
-pub(super) const fn kind_text(kind: TokenKind) -> &'static str {
+pub(crate) const fn kind_text(kind: TokenKind) -> &'static str {
     match kind {
         TokenKind::Recorded => "recorded",
         TokenKind::Offline => "offline",
@@ -187,7 +187,7 @@ pub(super) const fn kind_text(kind: TokenKind) -> &'static str {
     }
 }
 
-pub(in crate::cli) const fn state_text(state: TokenState) -> &'static str {
+pub const fn state_text(state: TokenState) -> &'static str {
     match state {
         TokenState::Active => "active",
         TokenState::Expired => "expired",

@@ -5,12 +5,13 @@ use std::io;
 use std::path::Path;
 
 use conclave_client::ErrorKind;
+use conclave_security::bucket::{BucketError, BucketErrorKind};
 
 use super::stored_login;
 
 /// Returns the advice for a tool that was started without credentials.
 #[expect(clippy::disallowed_methods, reason = "this variable is no flag")]
-pub(crate) fn how_to_log_in() -> String {
+pub fn how_to_log_in() -> String {
     let advice = "add -secret FILE, or -token FILE -cacert FILE, or run conclave login";
     match std::env::var_os("CONCLAVE_TOKEN").is_some_and(|it| !it.is_empty()) {
         true => format!(
@@ -23,7 +24,7 @@ pub(crate) fn how_to_log_in() -> String {
 
 /// Exit statuses of failures, as BSD's `sysexits.h` defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Status {
+pub enum Status {
     /// The answer is no: a key is absent, or a condition has failed.
     No = 1,
     Usage = 64,
@@ -49,19 +50,19 @@ pub(crate) enum Status {
 
 /// A tool's error message and exit status.
 #[derive(Debug)]
-pub(crate) struct ToolError {
-    pub(crate) status: Status,
+pub struct ToolError {
+    pub status: Status,
     text: String,
 }
 
 impl ToolError {
-    pub(crate) fn new(status: Status, text: impl Into<String>) -> Self {
+    pub fn new(status: Status, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { status, text }
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-    pub(crate) fn system(error: io::Error) -> Self {
+    pub fn system(error: io::Error) -> Self {
         Self::new(Status::System, error.to_string())
     }
 
@@ -76,7 +77,7 @@ impl ToolError {
     }
 
     /// Wraps an error from reading `path`.
-    pub(crate) fn reading(path: &Path, error: &io::Error) -> Self {
+    pub fn reading(path: &Path, error: &io::Error) -> Self {
         let status = match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => Status::Data,
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Status::NoInput,
@@ -86,14 +87,14 @@ impl ToolError {
         Self::new(status, format!("cannot read `{path}`: {error}"))
     }
 
-    pub(crate) fn writing(path: &Path, error: &io::Error) -> Self {
-        let error = crate::platform::files::explain(path, error);
+    pub fn writing(path: &Path, error: &io::Error) -> Self {
+        let error = conclave_base::platform::files::explain(path, error);
         let path = path.display();
         Self::new(Status::Disk, format!("cannot write `{path}`: {error}"))
     }
 }
 
-pub(crate) fn cannot_make(out: &Path, reason: &str) -> ToolError {
+pub fn cannot_make(out: &Path, reason: &str) -> ToolError {
     let text = format!("cannot create `{}`: {reason}", out.display());
     ToolError::new(Status::CannotCreate, text)
 }
@@ -144,18 +145,31 @@ impl From<conclave_client::Error> for ToolError {
     }
 }
 
+impl From<BucketError> for ToolError {
+    fn from(error: BucketError) -> Self {
+        let status = match error.kind {
+            BucketErrorKind::Settings => Status::Usage,
+            BucketErrorKind::Credentials => Status::Denied,
+            BucketErrorKind::Missing => Status::NoInput,
+            BucketErrorKind::Clock => Status::Clock,
+            BucketErrorKind::Unavailable => Status::Unavailable,
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
 /// A tool's final output.
 #[derive(Debug)]
-pub(crate) struct Report {
-    pub(crate) text: String,
+pub struct Report {
+    pub text: String,
     /// Print to standard error, because standard output carries the data.
-    pub(crate) is_aside: bool,
+    pub is_aside: bool,
     /// A check failed.
-    pub(crate) has_findings: bool,
+    pub has_findings: bool,
 }
 
 impl Report {
-    pub(crate) const fn new(text: String) -> Self {
+    pub const fn new(text: String) -> Self {
         Self {
             text,
             is_aside: false,

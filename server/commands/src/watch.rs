@@ -8,6 +8,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
+use conclave_base::platform;
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
 use conclave_client::{Conclave, Record, Update, Watch};
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::{sleep, timeout};
@@ -17,12 +20,9 @@ use super::connection::{ClusterFlags, positive};
 use super::terminal::print;
 use super::watch_state::SavedPoint;
 use super::{CommandResult, key_name, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform;
-use crate::runtime::clock;
-use crate::util::text::escape_controls;
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 A line is `put`, `delete` or `expire`, the revision and the key. A gap is the line `reset REVISION`,
 followed by a `put` for every present key.
 
@@ -38,23 +38,23 @@ Exit codes: 0 done, 64 invalid command line, 65 invalid state file, 77 refused, 
 with --stop or --first that of COMMAND.";
 
 /// A burst ends after this time without a change, or at the latest after the second time.
-pub(super) const BURST: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+pub(crate) const BURST: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// Size of the waiting changes from which no more are read. The node keeps them meanwhile.
 const BATCH_BYTES: usize = 64 << 20;
 /// Limits of the pause before a failed command or check runs again.
-pub(super) const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// The step for a command whose exit code means no failure, such as that of `grep`.
-pub(super) const IGNORE_FAILURES: &str = "to ignore its failures, use sh -c 'COMMAND || true'";
+pub(crate) const IGNORE_FAILURES: &str = "to ignore its failures, use sh -c 'COMMAND || true'";
 
 /// Returns the pause after a further failure. `last` is zero before the first one.
-pub(super) fn next_pause(last: Duration) -> Duration {
+pub(crate) fn next_pause(last: Duration) -> Duration {
     last.saturating_mul(2)
         .clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE)
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct WatchFlags {
+pub struct WatchFlags {
     /// Watch the keys that start with one of these [default: all keys].
     #[arg(value_name = "PREFIX")]
     prefixes: Vec<String>,
@@ -209,7 +209,7 @@ fn snapshot_event(record: &Record) -> String {
     )
 }
 
-pub(super) async fn run(mut flags: WatchFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: WatchFlags) -> CommandResult {
     let _copies = flags.connection.credentials.copy_pipes()?;
     let cluster = flags.connection.open()?;
     let (first, more) = flags

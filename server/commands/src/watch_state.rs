@@ -5,20 +5,20 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use conclave_base::platform::files;
 use conclave_shared::text::decode;
 
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform::files;
+use crate::tool::{Status, ToolError};
 
 /// The point after which a watch continues.
 #[derive(Debug)]
-pub(super) struct SavedPoint {
-    pub(super) revision: u64,
-    pub(super) cluster: Option<String>,
+pub(crate) struct SavedPoint {
+    pub(crate) revision: u64,
+    pub(crate) cluster: Option<String>,
 }
 
 impl SavedPoint {
-    pub(super) fn read(path: &Path) -> Result<Option<Self>, ToolError> {
+    pub(crate) fn read(path: &Path) -> Result<Option<Self>, ToolError> {
         let Some(text) = read_line(path)? else {
             return Ok(None);
         };
@@ -34,7 +34,7 @@ impl SavedPoint {
     }
 
     /// Writes the revision first: a crash between the two files then causes a reset, and no gap.
-    pub(super) fn save(&self, path: &Path) -> Result<(), ToolError> {
+    pub(crate) fn save(&self, path: &Path) -> Result<(), ToolError> {
         write_line(path, &self.revision.to_string())?;
         let path = path.with_added_extension("cluster");
         match &self.cluster {

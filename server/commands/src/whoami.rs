@@ -1,15 +1,15 @@
 //! `conclave whoami`: the caller's own access, as a node judges it now.
 
 use clap::Args;
+use conclave_base::util::text::escape_controls;
 use conclave_shared::api::tokens::OwnAccess;
 
 use super::CommandResult;
 use super::connection::ClusterFlags;
 use super::terminal::print_line;
 use super::token_list::{expiry_text, kind_text, permissions_text};
-use crate::util::text::escape_controls;
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 Any token may ask. The kind is recorded, offline, login, root for the secret, or open for a caller
 without a token on a node that needs none.
 
@@ -17,7 +17,7 @@ Exit codes: 0 done, 64 invalid command line, 66 no such file, 69 no node, 77 the
 78 invalid -c file.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct WhoamiFlags {
+pub struct WhoamiFlags {
     /// Print the API's JSON.
     #[arg(long)]
     json: bool,
@@ -25,7 +25,7 @@ pub(in crate::cli) struct WhoamiFlags {
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(flags: WhoamiFlags) -> CommandResult {
+pub(crate) async fn run(flags: WhoamiFlags) -> CommandResult {
     let request = flags.connection.open()?.request("GET", "/api/whoami");
     let response = request.send().await?;
     let own: OwnAccess = response.json()?;

@@ -4,15 +4,16 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use conclave_base::platform::files;
+
 use super::tool::{Status, ToolError};
-use crate::platform::files;
 
 /// Name prefix of the folders that hold an unfinished backup or temporary files.
-pub(crate) const UNFINISHED: &str = "conclave-unfinished-";
+pub const UNFINISHED: &str = "conclave-unfinished-";
 
 /// A folder that only this user can read, deleted on drop.
 #[derive(Debug)]
-pub(crate) struct WorkFolder {
+pub struct WorkFolder {
     folder: PathBuf,
     /// Held as long as this process lives. A process id would not do: every container has the same.
     lock: Option<File>,
@@ -28,7 +29,7 @@ impl Drop for WorkFolder {
 
 impl WorkFolder {
     /// Creates a folder in `parent`, and removes abandoned ones with the same prefix.
-    pub(crate) fn create(parent: &Path, prefix: &str) -> io::Result<Self> {
+    pub fn create(parent: &Path, prefix: &str) -> io::Result<Self> {
         for (path, lock) in abandoned(parent, prefix) {
             drop(lock);
             // Best effort: the folder may be another user's.
@@ -45,7 +46,7 @@ impl WorkFolder {
 
     /// Creates a folder for temporary files in the first place that can be written. A container may
     /// have no other place than the data directory that is being read.
-    pub(crate) fn anywhere(data_dir: &Path) -> Result<Self, ToolError> {
+    pub fn anywhere(data_dir: &Path) -> Result<Self, ToolError> {
         let temporary = std::env::temp_dir();
         let places = [&temporary, Path::new("."), data_dir, Path::new("/dev/shm")];
         let mut made = places
@@ -55,7 +56,7 @@ impl WorkFolder {
             let text = format!(
                 "cannot create temporary files in `{}`: set {} to a folder that can be written",
                 temporary.display(),
-                if crate::platform::IS_WINDOWS {
+                if conclave_base::platform::IS_WINDOWS {
                     "TMP"
                 } else {
                     "TMPDIR"
@@ -65,12 +66,12 @@ impl WorkFolder {
         })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.folder
     }
 
     /// Creates an empty folder inside this one.
-    pub(crate) fn subfolder(&self, name: &str) -> Result<PathBuf, ToolError> {
+    pub fn subfolder(&self, name: &str) -> Result<PathBuf, ToolError> {
         let path = self.path().join(name);
         fs::create_dir(&path).map_err(|error| ToolError::writing(&path, &error))?;
         Ok(path)
@@ -78,7 +79,7 @@ impl WorkFolder {
 }
 
 /// Returns the work folders in `parent` whose process has ended, each with its lock.
-pub(crate) fn abandoned(parent: &Path, prefix: &str) -> Vec<(PathBuf, File)> {
+pub fn abandoned(parent: &Path, prefix: &str) -> Vec<(PathBuf, File)> {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     entries
         .filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix))

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, Task, clock};
+use conclave_core::metrics::Metrics;
+use conclave_security::security::{CustomCertificate, NodeSecurity};
+
 use crate::config::Config;
-use crate::metrics::Metrics;
-use crate::runtime::{self, Task, clock};
-use crate::security::{CustomCertificate, NodeSecurity};
 
 /// Interval between reads of the files.
 const RELOAD: Duration = Duration::from_secs(10);

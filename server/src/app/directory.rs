@@ -2,18 +2,19 @@
 
 use std::path::Path;
 
+use conclave_base::platform::{IS_WINDOWS, files};
+use conclave_core::storage::DataDirectory;
+
 use super::earlier_data;
 use crate::config::Config;
 use crate::identity::rejoin::moving;
-use crate::platform::{IS_WINDOWS, files};
-use crate::storage::DataDirectory;
 
 /// Locks the data directory, and creates it if needed. Returns `None` with `-inmem`.
 pub(super) fn open(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
     let Some(path) = &config.data_dir else {
         return Ok(None);
     };
-    crate::storage::refuse_root(path)?;
+    conclave_core::storage::refuse_root(path)?;
     earlier_data::refuse(config, path)?;
     let directory = DataDirectory::open(path)?;
     // Only now is it known that this is no foreign directory, such as the user's home.

@@ -4,14 +4,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::config::Config;
-use crate::identity::bootstrap::PeerFlags;
-use crate::identity::parts::peer_flags;
-use crate::storage::{
+use conclave_base::util::shell::{flag, quoted_path};
+use conclave_core::storage::{
     DataDirectory, DirectoryError, Formation, IDENTITY_FILE, LowerBound, ResetRecord,
     is_bound_to_name,
 };
-use crate::util::shell::{flag, quoted_path};
+
+use crate::config::Config;
+use crate::identity::bootstrap::PeerFlags;
+use crate::identity::parts::peer_flags;
 
 /// Maximum number of directories to name.
 const SHOWN: usize = 5;

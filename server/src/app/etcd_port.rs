@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use conclave_api::serving::{Edge, Threads};
+use conclave_core::raft::timeouts::STOP_ETCD_CLIENTS;
 use futures::FutureExt as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-use crate::raft::timeouts::STOP_ETCD_CLIENTS;
-use crate::serving::{Edge, Threads};
 
 pub(super) struct EtcdPort {
     listeners: TaskTracker,
@@ -28,8 +27,12 @@ impl EtcdPort {
             stop: stop.child_token(),
         };
         for listener in listeners {
-            let serve =
-                crate::etcd::serve(listener, edge.clone(), clients.clone(), port.stop.clone());
+            let serve = conclave_api::etcd::serve(
+                listener,
+                edge.clone(),
+                clients.clone(),
+                port.stop.clone(),
+            );
             tasks.spawn_on(
                 port.listeners.track_future(serve).boxed(),
                 clients.accepting(),

@@ -8,6 +8,7 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, OnceLock};
 
+use conclave_base::platform::is_journal;
 use tracing::{Level, Metadata};
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
@@ -17,7 +18,6 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{self, FormatTime as _};
 
 use crate::config::LogFormat;
-use crate::platform::is_journal;
 
 /// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a
 /// clean stop; the node reports fatal errors itself. `management` logs each refused membership
@@ -28,14 +28,16 @@ const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,\
                      tungstenite=off,tokio_tungstenite=off,object_store=off";
 /// The crates and targets that write to the log.
 const MODULES: [&str; 8] = [
-    "audit",
-    "conclave",
-    "conclave_server",
-    "hyper",
-    "mdns_sd",
-    "openraft",
-    "rustls",
-    "sled",
+    "audit", "conclave", PROGRAM, "hyper", "mdns_sd", "openraft", "rustls", "sled",
+];
+/// In a filter, the program's name stands for all of its crates.
+const PROGRAM: &str = "conclave_server";
+const OTHER_CRATES: [&str; 5] = [
+    "conclave_api",
+    "conclave_base",
+    "conclave_commands",
+    "conclave_core",
+    "conclave_security",
 ];
 /// Lines buffered for a slow reader before further ones are dropped.
 const WAITING: usize = 16_384;
@@ -48,7 +50,7 @@ static IS_JOURNAL: LazyLock<bool> = LazyLock::new(is_journal);
 
 /// Flushes buffered lines on drop, waiting at most a second.
 #[derive(Debug)]
-pub struct Logging {
+pub(crate) struct Logging {
     _writer: WorkerGuard,
 }
 
@@ -57,9 +59,9 @@ pub struct Logging {
 /// # Errors
 ///
 /// The filter cannot be parsed, or logging was started before.
-pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
+pub(crate) fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
     let (directives, unknown) = normalise(filter);
-    let filter = EnvFilter::try_new(format!("{QUIET},{directives}"))
+    let filter = EnvFilter::try_new(format!("{QUIET},{}", for_all_crates(&directives)))
         .map_err(|error| format!("-log: `{filter}` is not a valid filter: {error}"))?;
     let (lines, writer) = NonBlockingBuilder::default()
         .buffered_lines_limit(WAITING)
@@ -117,7 +119,9 @@ fn normalise(filter: &str) -> (String, Vec<&str>) {
             _ => word,
         };
         let is_level = level.parse::<LevelFilter>().is_ok();
-        let is_module = directive.contains([':', '[', ']', '=']) || MODULES.contains(&directive);
+        let is_module = directive.contains([':', '[', ']', '='])
+            || MODULES.contains(&directive)
+            || OTHER_CRATES.contains(&directive);
         has_level |= is_level && target.is_empty();
         unknown.extend((!is_level && !is_module).then_some(directive));
         directives.push(format!("{target}{level}"));
@@ -128,9 +132,21 @@ fn normalise(filter: &str) -> (String, Vec<&str>) {
     (directives.join(","), unknown)
 }
 
+/// Repeats each directive about [`PROGRAM`] for its other crates.
+fn for_all_crates(directives: &str) -> String {
+    let mut all = Vec::new();
+    for directive in directives.split(',') {
+        if let Some(rest) = directive.strip_prefix(PROGRAM) {
+            all.extend(OTHER_CRATES.map(|name| format!("{name}{rest}")));
+        }
+        all.push(directive.to_owned());
+    }
+    all.join(",")
+}
+
 /// Returns the JSON log line for the error that ends the process.
 #[must_use]
-pub fn fatal_as_json(message: &str) -> String {
+pub(crate) fn fatal_as_json(message: &str) -> String {
     let mut timestamp = String::new();
     // Writing to a string cannot fail.
     let (Ok(()) | Err(_)) = time::SystemTime.format_time(&mut Writer::new(&mut timestamp));
@@ -214,6 +230,19 @@ impl Write for StandardError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_for_the_program_selects_the_modules_of_its_crates() {
+        let filter = for_all_crates("warn,conclave_server=info,conclave_server::node=debug");
+        let subscriber = tracing_subscriber::fmt().with_env_filter(filter).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(tracing::enabled!(target: "conclave_server::app", Level::INFO));
+            assert!(tracing::enabled!(target: "conclave_api::etcd", Level::INFO));
+            assert!(tracing::enabled!(target: "conclave_core::node::read", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "conclave_core::storage", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "hyper", Level::INFO));
+        });
+    }
 
     #[test]
     fn no_word_turns_the_log_off_by_accident() {

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use conclave_core::metrics::LoginReport;
+use conclave_security::login::Login;
 use conclave_shared::api::login::{LoginRule, LoginStatus};
-
-use crate::login::Login;
-use crate::metrics::LoginReport;
 
 #[derive(Debug)]
 pub(super) struct ReportedLogin(pub(super) Arc<Login>);

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_core::storage::DataDirectory;
+
 use super::listen::{NETWORK_WITHIN, PAUSE};
 use crate::config::{AddressOrigin, Config};
-use crate::runtime::clock;
-use crate::storage::DataDirectory;
 
 /// The wait of a node that can also run on `localhost`. A new interface needs up to 1 s to count as connected.
 const SHORT_WAIT: Duration = Duration::from_secs(3);

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::api::cluster::MemoryStatus;
 use conclave_shared::memory_limit::MemoryLimit;
 
 use crate::identity::parts::NodeParts;
 use crate::identity::peer_status;
 use crate::running::RunningNode;
-use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first checks come sooner, before a large snapshot has arrived.

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use conclave_security::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
 
 use super::listen::Listeners;
 use crate::config::{Config, SecretError, SecretPlan};
-use crate::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
 
 /// Loads or creates the secret and the certificate. Returns `None` for a node without a secret.
 /// `is_new` is true if the data directory has no identity yet.

@@ -9,15 +9,15 @@ use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use conclave_api::gateway::Gateway;
+use conclave_base::platform;
+use conclave_base::runtime::clock;
 use futures::FutureExt as _;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::gateway::Gateway;
 use crate::identity::bootstrap::StartPlan;
-use crate::platform;
-use crate::runtime::clock;
 
 /// The environment variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";

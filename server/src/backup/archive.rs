@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -17,7 +18,6 @@ use super::destination::{BackupCondition, BackupDestination, BackupFile};
 use super::names::{BackupNames, BackupStamp, MARK_SUFFIX};
 use super::writers::{BackupWriters, MARK_TEXT};
 use crate::config::BackupRetention;
-use crate::runtime::clock;
 
 /// One node's part of a destination.
 pub(super) struct BackupArchive {

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use conclave_api::backup_file::BOTH_PARTS;
+use conclave_api::multi::state_file;
+use conclave_core::storage::StateSummary;
 use tokio::sync::mpsc;
 
 use super::names::BackupStamp;
-use crate::backup_file::BOTH_PARTS;
-use crate::multi::state_file;
-use crate::storage::StateSummary;
 
 /// Size of what `conclave doctor` writes to a destination.
 pub(super) const PROBE_BYTES: usize = 4 << 10;

@@ -9,12 +9,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use conclave_core::storage::UnknownFormat;
+use conclave_security::bucket::{Bucket, BucketDownload, BucketError, BucketUpload, BucketUrl};
 use tokio::sync::mpsc;
 
 use super::destination::{BackupCondition, BackupDestination, PROBE_BYTES, verify};
 use super::worker::BackupProgress;
-use crate::bucket::{Bucket, BucketDownload, BucketError, BucketUpload, BucketUrl};
-use crate::storage::UnknownFormat;
 
 /// With this first pause, the retries of a check end before `conclave doctor` stops waiting.
 const CHECK_PAUSE: Duration = Duration::from_millis(400);
@@ -184,10 +184,11 @@ fn check_upload(bucket: &Bucket, prefix: &BucketUrl) -> Result<(), BucketError> 
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::storage::FullState;
+    use conclave_state::State;
+    use conclave_test_support::scripted_s3::{BEGUN, ScriptedS3, reply};
+
     use super::*;
-    use crate::bucket::tests::{BEGUN, ScriptedS3, reply};
-    use crate::state::State;
-    use crate::storage::FullState;
 
     struct CutDownload;
 
@@ -199,6 +200,16 @@ mod tests {
 
     fn condition(download: impl Read) -> BackupCondition {
         condition_of(download, &BucketUrl::parse("s3://acme/a").unwrap())
+    }
+
+    fn bucket_at(server: &ScriptedS3) -> Bucket {
+        let variable = |name: &str| match name {
+            "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("key".to_owned()),
+            "AWS_ENDPOINT_URL" => Some(server.endpoint.clone()),
+            _ => None,
+        };
+        let url = BucketUrl::parse("s3://acme/").unwrap();
+        Bucket::open_with(&url, &variable, || {}).unwrap()
     }
 
     fn backup() -> Vec<u8> {
@@ -229,7 +240,7 @@ mod tests {
         let objects = BackupObjects {
             prefix: BucketUrl::parse("s3://acme/").unwrap(),
             progress: Arc::default(),
-            bucket: server.bucket().into(),
+            bucket: bucket_at(&server).into(),
         };
         let backup = Bytes::from(backup());
         for at in 0..backup.len() {
@@ -253,7 +264,10 @@ mod tests {
                 }
                 reply(socket, 200, BEGUN);
             });
-            let checked = check_upload(&server.bucket(), &BucketUrl::parse("s3://acme/").unwrap());
+            let checked = check_upload(
+                &bucket_at(&server),
+                &BucketUrl::parse("s3://acme/").unwrap(),
+            );
             assert_eq!(checked.is_ok(), status == 200, "{checked:?}");
             let requests = server.requests.lock();
             let methods = requests.iter().filter_map(|it| it.0.split(' ').next());

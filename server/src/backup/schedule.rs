@@ -9,6 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_api::multi::Multi;
+use conclave_base::runtime::{self, Task, clock};
+use conclave_core::node::{Node, ServiceError};
 use conclave_shared::ReadLevel;
 use conclave_shared::api::backup::BackupStatus;
 use parking_lot::Mutex;
@@ -22,9 +25,6 @@ use super::objects::BackupObjects;
 use super::source;
 use super::worker::BackupWorker;
 use crate::config::{BackupOptions, BackupTarget, Config};
-use crate::multi::Multi;
-use crate::node::{Node, ServiceError};
-use crate::runtime::{self, Task, clock};
 
 /// Interval for checking whether a backup is due, and whether the destination hangs.
 const POLL: Duration = Duration::from_millis(250);

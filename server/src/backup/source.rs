@@ -6,17 +6,17 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_api::backup_file::BackupContents;
+use conclave_api::multi::{Multi, MultiState};
+use conclave_base::runtime;
+use conclave_core::node::read::backup::Backup;
+use conclave_core::node::{Node, ReadOptions};
 use conclave_shared::ReadLevel;
 use conclave_shared::majority;
 use futures::TryStreamExt as _;
 use tokio::sync::mpsc;
 
 use super::worker::BackupWorker;
-use crate::backup_file::BackupContents;
-use crate::multi::{Multi, MultiState};
-use crate::node::read::backup::Backup;
-use crate::node::{Node, ReadOptions};
-use crate::runtime;
 
 /// Longest wait for the multi-master changes that other members have reported.
 const CATCH_UP: Duration = Duration::from_secs(10);

@@ -7,10 +7,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
-
-use crate::runtime::clock;
 
 /// When the running job last made progress; `None` between jobs.
 #[derive(Debug, Default)]

@@ -1,25 +1,25 @@
 //! `conclave backup`: a node's state as a snapshot, and its multi-master keys as a state file.
 //!
-//! They are one stream, in a file as in a pipe: [`crate::backup_file::BOTH_PARTS`], the state file, then the
+//! They are one stream, in a file as in a pipe: [`conclave_api::backup_file::BOTH_PARTS`], the state file, then the
 //! snapshot. In that order, a stream that is cut off anywhere is not a valid backup.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
+use conclave_api::multi::MultiState;
+use conclave_api::multi::state_file::MultiTotals;
+use conclave_commands::credentials::CredentialFlags;
+use conclave_commands::output_path::{is_stream, parent};
+use conclave_commands::tool::{Report, ToolError, cannot_make};
+use conclave_core::storage::StateSummary;
+use conclave_security::bucket::BucketUrl;
 use conclave_shared::ReadLevel;
 
 use super::backup_source::{BackupOrigin, BackupReader, MultiPart};
-use super::client::credentials::CredentialFlags;
-use super::client::output_path::{is_stream, parent};
-use super::client::tool::{Report, ToolError, cannot_make};
 use super::damaged_directory::DamageFlags;
 use super::from_etcd::EtcdLoginFlags;
 use super::output::BackupOutput;
 use super::state_report::{say_age_and_memory, summary};
-use crate::bucket::BucketUrl;
-use crate::multi::MultiState;
-use crate::multi::state_file::MultiTotals;
-use crate::storage::StateSummary;
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///

@@ -6,7 +6,14 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
+use conclave_api::backup_file::{BOTH_PARTS, SNAPSHOT_ONLY};
+use conclave_api::multi::state_file::MultiTotals;
+use conclave_api::multi::{MultiState, state_file};
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, Response};
+use conclave_commands::tool::{Status, ToolError};
+use conclave_commands::work_folder::{UNFINISHED, WorkFolder};
+use conclave_core::storage::{DataDirectory, FullState, StateSummary};
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::multi::MultiStatus;
 use conclave_shared::{NodeStatus, ReadLevel};
@@ -14,18 +21,11 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::backup::BackupFlags;
-use super::client::tool::{Status, ToolError};
-use super::client::work_folder::{UNFINISHED, WorkFolder};
 use super::damaged_directory::{self, DamageFlags};
 use super::from_etcd::EtcdSource;
 use super::left_source;
 use super::output::{BackupOutput, Tee};
 use super::state_report::directory_error;
-use crate::backup_file::{BOTH_PARTS, SNAPSHOT_ONLY};
-use crate::multi::state_file::MultiTotals;
-use crate::multi::{MultiState, state_file};
-use crate::runtime::clock;
-use crate::storage::{DataDirectory, FullState, StateSummary};
 
 /// Where a backup is taken from.
 #[derive(Debug)]

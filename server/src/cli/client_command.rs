@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use conclave_commands::{ClusterCommand, EXIT_CODES, block_on};
 
-use super::client::{ClusterCommand, EXIT_CODES, block_on};
 use super::{completion, demo, export};
 
 #[derive(Debug, Parser)]
@@ -16,7 +16,7 @@ use super::{completion, demo, export};
 )]
 pub(super) enum ClientCommand {
     #[command(flatten)]
-    Cluster(Box<ClusterCommand>),
+    Cluster(ClusterCommand),
     /// Prints keys with their values, as one JSON object per line.
     #[command(after_help = EXIT_CODES)]
     Export(export::ExportFlags),

@@ -2,9 +2,9 @@
 
 use clap::{Args, ValueEnum};
 use clap_complete::Shell;
+use conclave_commands::CommandResult;
+use conclave_commands::terminal::print;
 
-use super::client::CommandResult;
-use super::client::terminal::print;
 use crate::cli::usage::command_lines;
 
 pub(super) const HELP: &str = "\

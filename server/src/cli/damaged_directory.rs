@@ -3,13 +3,13 @@
 use std::io;
 
 use clap::Args;
-
-use super::client::tool::{Status, ToolError};
-use super::client::work_folder::WorkFolder;
-use super::state_report::directory_error;
-use crate::storage::{
+use conclave_commands::tool::{Status, ToolError};
+use conclave_commands::work_folder::WorkFolder;
+use conclave_core::storage::{
     DataDirectory, DirectoryError, IDENTITY_FILE, Identity, ResetRecord, StoppedNode,
 };
+
+use super::state_report::directory_error;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct DamageFlags {

@@ -3,8 +3,8 @@
 use std::io::{Cursor, Read};
 use std::path::Path;
 
-use super::client::tool::{Status, ToolError};
-use crate::util::shell::quoted_path;
+use conclave_base::util::shell::quoted_path;
+use conclave_commands::tool::{Status, ToolError};
 
 /// A snapshot is a bbolt file, which begins with the number of its first page. No backup begins so:
 /// that would be an empty record.

@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use conclave_api::http::envelope;
+use conclave_commands::connection::ClusterFlags;
+use conclave_commands::export::{ExportPrinter, export_cluster};
+use conclave_commands::keys::open_input;
+use conclave_commands::list::ListingPointFlags;
+use conclave_commands::terminal::make_output_private;
+use conclave_commands::tool::ToolError;
+use conclave_commands::{CommandResult, say};
 
-use super::client::connection::ClusterFlags;
-use super::client::export::{ExportPrinter, export_cluster};
-use super::client::keys::open_input;
-use super::client::list::ListingPointFlags;
-use super::client::terminal::make_output_private;
-use super::client::tool::ToolError;
-use super::client::{CommandResult, say};
 use super::restore;
-use crate::http::envelope;
 
 #[derive(Debug, Args)]
 pub(super) struct ExportFlags {

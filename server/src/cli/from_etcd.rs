@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
 use clap::{Args, Command};
+use conclave_api::etcd::source::{self, EtcdEndpoint, EtcdReadError};
+use conclave_commands::tool::{Status, ToolError};
+use conclave_core::storage::FullState;
+use conclave_security::security::{AuthorityFile, EtcdTls, read_text};
 
-use super::client::tool::{Status, ToolError};
 use super::etcd_snapshot::how_to_convert;
 use crate::config::HostPort;
-use crate::etcd::source::{self, EtcdEndpoint, EtcdReadError};
-use crate::security::{AuthorityFile, EtcdTls, read_text};
-use crate::storage::FullState;
 
 #[derive(Args)]
 pub(super) struct EtcdLoginFlags {
@@ -145,7 +145,7 @@ impl EtcdLoginFlags {
     }
 
     fn tls(&self, cacert: Option<&Path>) -> Result<EtcdTls, ToolError> {
-        let cacert = &super::client::credentials::authorities(cacert)?;
+        let cacert = &conclave_commands::credentials::authorities(cacert)?;
         let mut tls = AuthorityFile::read(cacert)
             .and_then(EtcdTls::trusting)
             .map_err(|error| ToolError::reading(cacert, &error))?;

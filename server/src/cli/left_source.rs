@@ -4,9 +4,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::multi::{self, MultiState};
-use crate::security::{SECRET_FILE, was_secured};
-use crate::storage::{DataDirectory, DirectoryError, directory_of_left, secured_mark};
+use conclave_api::multi::{self, MultiState};
+use conclave_core::storage::{DataDirectory, DirectoryError, directory_of_left, secured_mark};
+use conclave_security::security::{SECRET_FILE, was_secured};
 
 /// Returns the directory that has the secret of the Raft files in `source`, if they have one.
 pub(super) fn secret_directory(source: &Path) -> PathBuf {

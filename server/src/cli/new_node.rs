@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use clap::Args;
+use conclave_base::util::shell::{flag, quoted_path};
+use conclave_core::raft::Member;
 
 use super::parse::COMMANDS;
 use super::restored_tokens::TokenChoice;
 use crate::config::cli::{listen, node_name};
 use crate::config::image::is_in_image;
 use crate::config::{ConfigError, HostPort};
-use crate::raft::Member;
-use crate::util::shell::{flag, quoted_path};
 
 /// The settings of the new cluster and its only node.
 #[derive(Debug, Clone, Default, Args)]

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use anyhow::Context as _;
+use conclave_api::serving::Threads;
+use conclave_base::platform::signals;
+use conclave_core::raft::timeouts::STOP;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::app;
 use crate::config::Config;
-use crate::platform::signals;
-use crate::raft::timeouts::STOP;
-use crate::serving::Threads;
 
 /// The runtime for consensus, replication and applying gets one thread per this many cores. A write
 /// passes through many tasks, so fewer threads mean fewer cross-thread wake-ups.

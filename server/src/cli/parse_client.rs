@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
+use conclave_commands::stderr::print_stderr;
+use conclave_security::security::SECRET_FILE;
 
-use super::client::stderr::print_stderr;
 use super::client_command::ClientCommand;
 use super::secret::matches_of;
 use super::slips;
 use crate::config::ConfigError;
 use crate::config::layers::EarlyExit;
 use crate::config::values::refuse_secret_text;
-use crate::security::SECRET_FILE;
 
 /// Flags with a value that may also stand before the command.
 const LEADING: [&str; 10] = [

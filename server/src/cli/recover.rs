@@ -5,9 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_commands::work_folder::WorkFolder;
+use conclave_core::storage::{
+    DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode, secured_mark,
+};
+use conclave_security::security::Secret;
 
-use super::client::tool::{Report, Status, ToolError};
-use super::client::work_folder::WorkFolder;
 use super::damaged_directory::{self, DamageFlags};
 use super::left_source;
 use super::new_directory::NewDirectory;
@@ -15,10 +19,6 @@ use super::new_node::{NewNode, SecretState, how_to_start, new_member};
 use super::restored_tokens;
 use super::revisions;
 use super::state_report::{directory_error, summary};
-use crate::security::Secret;
-use crate::storage::{
-    DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode, secured_mark,
-};
 
 /// Creates a new one-node cluster from the data directory of a dead member.
 ///

@@ -5,8 +5,12 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
+use conclave_api::backup_file::{BOTH_PARTS, PADDED, PaddedReader};
+use conclave_api::multi::state_file::MultiTotals;
+use conclave_api::multi::{self, state_file};
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_core::storage::{FullState, StateSummary};
 
-use super::client::tool::{Report, Status, ToolError};
 use super::etcd_snapshot;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, SecretState, how_to_start, new_member};
@@ -15,11 +19,7 @@ use super::restore_input::{RestoreInput, RestoreReader, is_scheduled};
 use super::restored_tokens;
 use super::revisions;
 use super::state_report::{say_age_and_memory, summary};
-use crate::backup_file::{BOTH_PARTS, PADDED, PaddedReader};
 use crate::config::image::is_in_image;
-use crate::multi::state_file::MultiTotals;
-use crate::multi::{self, state_file};
-use crate::storage::{FullState, StateSummary};
 
 /// Creates a new one-node cluster from a backup.
 ///

@@ -7,13 +7,14 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use conclave_base::runtime::clock;
+use conclave_base::util::units::date;
+use conclave_commands::tool::{Status, ToolError};
+use conclave_security::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
+
 use super::backup::multi_file;
 use super::backup_source::PROGRESS;
-use super::client::tool::{Status, ToolError};
 use crate::backup::{BackupChoice, BackupDoubt, ListedBackup, MARK_SUFFIX, ScheduledBackup};
-use crate::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
-use crate::runtime::clock;
-use crate::util::units::date;
 
 /// An open backup.
 pub(super) struct RestoreInput {
@@ -36,19 +37,6 @@ pub(super) struct ObjectReader {
     previous: Option<BucketUrl>,
     reported_at: Instant,
     say: fn(&str),
-}
-
-impl From<BucketError> for ToolError {
-    fn from(error: BucketError) -> Self {
-        let status = match error.kind {
-            BucketErrorKind::Settings => Status::Usage,
-            BucketErrorKind::Credentials => Status::Denied,
-            BucketErrorKind::Missing => Status::NoInput,
-            BucketErrorKind::Clock => Status::Clock,
-            BucketErrorKind::Unavailable => Status::Unavailable,
-        };
-        Self::new(status, error.to_string())
-    }
 }
 
 impl RestoreInput {

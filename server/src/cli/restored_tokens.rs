@@ -4,12 +4,11 @@
 //! back, and suspending them stops every client, so neither is a default.
 
 use clap::ValueEnum;
+use conclave_base::util::text::escape_controls;
+use conclave_commands::tool::{Status, ToolError};
+use conclave_core::storage::FullState;
+use conclave_security::security::{TokenRecord, token_records};
 use conclave_shared::api::access::RECORD_KEYS;
-
-use super::client::tool::{Status, ToolError};
-use crate::security::{TokenRecord, token_records};
-use crate::storage::FullState;
-use crate::util::text::escape_controls;
 
 const CHOICES: &str = "--tokens keep leaves them valid, even those that were narrowed or replaced \
     since. With --tokens suspend, a name works again after conclave token create NAME --replace";

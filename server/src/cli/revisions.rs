@@ -8,12 +8,13 @@
 //! A clock that was wrong once may have put the saved numbers ahead of the time. The new cluster then
 //! keeps that distance, which the lost cluster cannot have exceeded either.
 
-use super::client::tool::{Status, ToolError};
+use conclave_base::runtime::clock;
+use conclave_base::util::units::date;
+use conclave_commands::tool::{Status, ToolError};
+use conclave_core::storage::FullState;
+use conclave_state::{NUMBER_EPOCH_MS as EPOCH_MS, number_at};
+
 use super::new_node::NewNode;
-use crate::runtime::clock;
-use crate::state::{NUMBER_EPOCH_MS as EPOCH_MS, number_at};
-use crate::storage::FullState;
-use crate::util::units::date;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Command, Parser};
+use conclave_base::platform;
+use conclave_commands::credentials::read_secret;
+use conclave_commands::stored_login;
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_security::security::Secret;
 
-use super::client::credentials::read_secret;
-use super::client::stored_login;
-use super::client::tool::{Report, Status, ToolError};
 use crate::config::layers::{EarlyExit, without_empty_variable};
 use crate::config::values::refuse_secret_text;
-use crate::platform;
-use crate::security::Secret;
 
 /// Creates the secret that secures a cluster, or prints its certificate.
 ///
@@ -118,6 +118,6 @@ fn create(path: &Path) -> Result<Report, ToolError> {
     Ok(Report::new(format!(
         "created the secret {} in `{file}`: start every node with -secret {}, and keep a copy for restoring backups",
         secret.id(),
-        crate::util::shell::quoted_path(path)
+        conclave_base::util::shell::quoted_path(path)
     )))
 }

@@ -4,13 +4,12 @@ use std::io;
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use conclave_api::multi::state_file::MultiTotals;
+use conclave_base::runtime::clock;
+use conclave_base::util::units::date;
+use conclave_commands::tool::{Status, ToolError};
+use conclave_core::storage::{DirectoryError, StateSummary};
 use conclave_shared::memory_limit::MemoryLimit;
-
-use super::client::tool::{Status, ToolError};
-use crate::multi::state_file::MultiTotals;
-use crate::runtime::clock;
-use crate::storage::{DirectoryError, StateSummary};
-use crate::util::units::date;
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(super) fn directory_error(error: DirectoryError) -> ToolError {

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use crate::util::hosts;
-use crate::util::text::escape_controls;
+use conclave_base::util::hosts;
+use conclave_base::util::text::escape_controls;
 
 /// `host:port`; an empty host means `localhost`, as in `-join :11000`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HostPort {
+pub(crate) struct HostPort {
     pub host: String,
     pub port: u16,
 }
@@ -16,7 +16,7 @@ pub struct HostPort {
 /// A string that is not a valid `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("address `{text}` is not host:port")]
-pub struct InvalidAddress {
+pub(crate) struct InvalidAddress {
     text: String,
 }
 
@@ -63,7 +63,7 @@ impl fmt::Display for HostPort {
 impl HostPort {
     /// Returns true for `0.0.0.0` and `::`, which cannot be dialled.
     #[must_use]
-    pub fn is_unspecified(&self) -> bool {
+    pub(crate) fn is_unspecified(&self) -> bool {
         self.host
             .parse::<std::net::IpAddr>()
             .is_ok_and(|ip| ip.is_unspecified())
@@ -71,7 +71,7 @@ impl HostPort {
 
     /// Returns true for `localhost` and loopback addresses, which other machines cannot reach.
     #[must_use]
-    pub fn is_loopback(&self) -> bool {
+    pub(crate) fn is_loopback(&self) -> bool {
         let ip = self.host.parse::<std::net::IpAddr>();
         ip.map_or(self.host == "localhost", |ip| ip.is_loopback())
     }
@@ -81,7 +81,7 @@ impl HostPort {
     /// # Errors
     ///
     /// The host name cannot be resolved.
-    pub async fn resolve(&self) -> std::io::Result<Vec<SocketAddr>> {
+    pub(crate) async fn resolve(&self) -> std::io::Result<Vec<SocketAddr>> {
         let mut found = hosts::look_up(&self.host, self.port).await?;
         found.sort_unstable();
         found.dedup();

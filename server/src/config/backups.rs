@@ -5,17 +5,17 @@ use std::path::{Component, Path, PathBuf, absolute};
 use std::time::Duration;
 
 use clap::Args;
+use conclave_base::util::units::duration_flag;
+use conclave_security::bucket::BucketUrl;
 
 use super::ConfigError;
-use crate::bucket::BucketUrl;
-use crate::util::units::duration_flag;
 
 const DEFAULT_EVERY: &str = "1h";
 const DEFAULT_KEEP: &str = "24";
 
 /// Where and how often a node saves backups.
 #[derive(Debug, Clone)]
-pub struct BackupOptions {
+pub(crate) struct BackupOptions {
     pub target: BackupTarget,
     pub every: Duration,
     pub keep: BackupRetention,
@@ -23,7 +23,7 @@ pub struct BackupOptions {
 
 /// The setting `-backup-dir` or `-backup-url`.
 #[derive(Debug, Clone)]
-pub enum BackupTarget {
+pub(crate) enum BackupTarget {
     Directory(PathBuf),
     /// The URL is a prefix.
     Bucket(BucketUrl),
@@ -52,7 +52,7 @@ impl fmt::Display for BackupTarget {
 
 /// How many of its backups a node keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BackupRetention {
+pub(crate) enum BackupRetention {
     /// At least 1.
     Newest(u16),
     /// The node never deletes a backup, not even a damaged one.

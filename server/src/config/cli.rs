@@ -7,6 +7,11 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
+use conclave_base::platform;
+use conclave_base::util::units::duration_flag;
+use conclave_core::raft::RaftOptions;
+use conclave_core::storage::IDENTITY_FILE;
+use conclave_security::security::SECRET_FILE;
 use conclave_shared::api::cluster::DEFAULT_ENV;
 use conclave_shared::limits;
 use conclave_shared::memory_limit::MemoryLimit;
@@ -20,11 +25,6 @@ use super::{
     AddressOrigin, ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort,
     LogFormat,
 };
-use crate::platform;
-use crate::raft::RaftOptions;
-use crate::security::SECRET_FILE;
-use crate::storage::IDENTITY_FILE;
-use crate::util::units::duration_flag;
 
 /// Distributed key-value and lock store.
 ///

@@ -4,14 +4,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use conclave_security::security::{AllowedName, AuthorityFile, client_name};
 use percent_encoding::percent_decode_str;
 
 use super::ConfigError;
-use crate::security::{AllowedName, AuthorityFile, client_name};
 
 /// Access that a secured node gives by name.
 #[derive(Debug, Clone, Default, Args)]
-pub struct ClientAccessFlags {
+pub(crate) struct ClientAccessFlags {
     /// Let people and machines log in by the identity providers and rules in this TOML file. The
     /// file is read again every 10 s.
     #[arg(long, env = "CONCLAVE_LOGIN", value_name = "FILE")]
@@ -61,7 +61,7 @@ impl ClientAccessFlags {
     /// # Errors
     ///
     /// The file is unusable.
-    pub fn authority(&self) -> Result<Option<AuthorityFile>, String> {
+    pub(crate) fn authority(&self) -> Result<Option<AuthorityFile>, String> {
         let read = |path: &PathBuf| {
             AuthorityFile::read(path).map_err(|error| {
                 format!("-etcd-client-ca: cannot read `{}`: {error}", path.display())
@@ -94,7 +94,7 @@ fn allowed_name(text: &str) -> Result<AllowedName, &'static str> {
         .split_whitespace()
         .map(|it| unescaped(it)?.parse());
     let name = name_in_list(name)?;
-    crate::security::check_not_login_name(&name)?;
+    conclave_security::security::check_not_login_name(&name)?;
     Ok(AllowedName {
         name,
         allow: allow.collect::<Result<_, _>>()?,

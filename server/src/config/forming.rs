@@ -9,7 +9,7 @@ const CONSENS_PORT: &str = "3000";
 
 /// How an empty node bootstraps without `-join`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FormationMode {
+pub(crate) enum FormationMode {
     /// As a one-node cluster.
     Alone,
     /// With the nodes at these HTTP addresses. The list need not include this node.
@@ -20,7 +20,7 @@ pub enum FormationMode {
 
 /// Environment variables supported for compatibility with consens.
 #[derive(Debug, Clone, Default)]
-pub struct CompatEnvironment {
+pub(crate) struct CompatEnvironment {
     /// `PORT`, the HTTP port.
     pub port: Option<String>,
     /// `CLUSTER`, the URLs of the other nodes.

@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
+use conclave_core::storage::IDENTITY_FILE;
+
 use super::cli::default_directory;
 use super::image::is_in_image;
 use super::layers::{Layers, Source};
 use super::{Config, ConfigError};
-use crate::storage::IDENTITY_FILE;
 
 /// The data directory that the container image sets for every container.
 const IMAGE_DIRECTORY: &str = "/data";

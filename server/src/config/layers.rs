@@ -11,12 +11,12 @@ use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
+use conclave_base::util::text::escape_controls;
 use toml::Value;
 
 use super::ConfigError;
 use super::file::{self, FileLine, Setting, SettingType};
 use super::forming::CompatEnvironment;
-use crate::util::text::escape_controls;
 
 /// Flags that are not node settings and so cannot appear in a file.
 const NO_KEYS: [&str; 5] = ["addr", "config", "json", "help", "version"];

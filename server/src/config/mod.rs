@@ -17,10 +17,10 @@ mod settings;
 pub(crate) mod values;
 mod yzma;
 
-pub use address::{HostPort, InvalidAddress};
-pub use backups::{BackupOptions, BackupRetention, BackupTarget};
-pub use clients::ClientAccessFlags;
-pub use forming::{CompatEnvironment, FormationMode};
-pub use own_address::{AddressOrigin, UndecidedAddress};
-pub use security::{SecretError, SecretPlan};
-pub use settings::{Config, ConfigError, EtcdAddresses, HistoryOptions, LogFormat};
+pub(crate) use address::{HostPort, InvalidAddress};
+pub(crate) use backups::{BackupOptions, BackupRetention, BackupTarget};
+pub(crate) use clients::ClientAccessFlags;
+pub(crate) use forming::{CompatEnvironment, FormationMode};
+pub(crate) use own_address::AddressOrigin;
+pub(crate) use security::{SecretError, SecretPlan};
+pub(crate) use settings::{Config, ConfigError, EtcdAddresses, HistoryOptions, LogFormat};

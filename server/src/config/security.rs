@@ -5,16 +5,18 @@
 
 use std::net::SocketAddr;
 
+use conclave_core::storage::secured_mark;
+use conclave_security::security::{
+    OpenTo, SECRET_FILE, Secret, SecretFileError, public_refusal, was_secured,
+};
 use conclave_shared::api::access::SecurityMode;
 
 use super::image::is_in_image;
 use super::{Config, FormationMode};
-use crate::security::{OpenTo, SECRET_FILE, Secret, SecretFileError, public_refusal, was_secured};
-use crate::storage::secured_mark;
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
-pub enum SecretPlan {
+pub(crate) enum SecretPlan {
     Open,
     /// The node starts a new cluster and creates its secret.
     Create,
@@ -23,7 +25,7 @@ pub enum SecretPlan {
 
 /// A problem with the secret that prevents the node from starting.
 #[derive(Debug, thiserror::Error)]
-pub enum SecretError {
+pub(crate) enum SecretError {
     #[error(
         "this data comes from a secured cluster, and the node has no secret. Start with -secret FILE, \
          or with -secure=false for an open copy."
@@ -53,7 +55,7 @@ pub enum SecretError {
 impl SecretError {
     /// Returns true if only the operator can help, by changing a setting or the file that it names.
     #[must_use]
-    pub const fn is_configuration(&self) -> bool {
+    pub(crate) const fn is_configuration(&self) -> bool {
         !matches!(self, Self::Unreadable(SecretFileError::Stored(_)))
     }
 }
@@ -61,20 +63,20 @@ impl SecretError {
 impl Config {
     /// Returns true if the node starts either secured or not at all.
     #[must_use]
-    pub fn is_secured(&self) -> bool {
+    pub(crate) fn is_secured(&self) -> bool {
         let stored = self.data_dir.as_ref().map(|path| path.join(SECRET_FILE));
         self.secure || self.secret_file.is_some() || stored.is_some_and(|path| path.exists())
     }
 
     /// Returns true if the running node has a secret, and still admits callers without credentials.
     #[must_use]
-    pub fn is_securing(&self) -> bool {
+    pub(crate) fn is_securing(&self) -> bool {
         self.security.as_ref().is_some_and(|it| it.is_securing)
     }
 
     /// Returns who needs no credentials while the node is open or being secured.
     #[must_use]
-    pub const fn open_to(&self) -> OpenTo {
+    pub(crate) const fn open_to(&self) -> OpenTo {
         if self.insecure {
             OpenTo::Everybody
         } else {
@@ -84,7 +86,7 @@ impl Config {
 
     /// Returns the mode in which the node runs if it has a secret.
     #[must_use]
-    pub const fn mode_with_secret(&self) -> SecurityMode {
+    pub(crate) const fn mode_with_secret(&self) -> SecurityMode {
         if self.securing {
             SecurityMode::Securing
         } else {
@@ -122,7 +124,7 @@ impl Config {
     /// # Errors
     ///
     /// The secret is unreadable, or the flags contradict the data directory.
-    pub fn secret_plan(
+    pub(crate) fn secret_plan(
         &self,
         is_new: bool,
         warnings: &mut Vec<String>,

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::raft::RaftOptions;
+use conclave_security::security::NodeSecurity;
 use conclave_shared::limits;
 use conclave_shared::memory_limit::MemoryLimit;
 
@@ -13,12 +15,10 @@ use super::values::address;
 use super::{
     AddressOrigin, BackupOptions, ClientAccessFlags, FormationMode, HostPort, InvalidAddress,
 };
-use crate::raft::RaftOptions;
-use crate::security::NodeSecurity;
 
 /// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// Human-readable lines.
     Text,
     /// One JSON object per line.
@@ -27,7 +27,7 @@ pub enum LogFormat {
 
 /// History retention limits. The oldest changes are dropped when any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HistoryOptions {
+pub(crate) struct HistoryOptions {
     pub revisions: u64,
     /// More than `revisions` stay while the disk can spare the space.
     pub uses_spare_disk: bool,
@@ -48,7 +48,7 @@ impl Default for HistoryOptions {
 
 /// Where the etcd API is served.
 #[derive(Debug, Clone)]
-pub struct EtcdAddresses {
+pub(crate) struct EtcdAddresses {
     pub advertised: HostPort,
     pub listen: HostPort,
     /// False if `-etcd-addr` has only a port.
@@ -88,7 +88,7 @@ impl EtcdAddresses {
 
 /// A node's validated configuration.
 #[derive(Debug, Clone)]
-pub struct Config {
+pub(crate) struct Config {
     pub name: String,
     /// The name was set explicitly, so it must match the one in the data directory.
     pub name_given: bool,
@@ -148,7 +148,7 @@ pub struct Config {
 
 impl Config {
     /// Returns the advertised and the listen address of the etcd API, if it is served.
-    pub fn etcd_addresses(&self) -> impl Iterator<Item = &HostPort> {
+    pub(crate) fn etcd_addresses(&self) -> impl Iterator<Item = &HostPort> {
         self.etcd
             .iter()
             .flat_map(|etcd| [&etcd.advertised, &etcd.listen])
@@ -157,7 +157,7 @@ impl Config {
 
 /// Why a configuration is refused.
 #[derive(Debug, thiserror::Error)]
-pub enum ConfigError {
+pub(crate) enum ConfigError {
     /// A message that is ready to print, usually from clap.
     #[error("{0}")]
     Usage(String),

@@ -3,11 +3,11 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
+use conclave_base::util::units;
+use conclave_core::raft::RaftOptions;
 use conclave_shared::memory_limit::MemoryLimit;
 
 use super::{ConfigError, HostPort};
-use crate::raft::RaftOptions;
-use crate::util::units;
 
 pub(super) fn size(text: &str) -> Result<u64, &'static str> {
     units::size(text).ok_or("expected a size such as 65536, 64M or 64MiB")

@@ -27,7 +27,7 @@ const GOODBYE: Duration = Duration::from_millis(500);
 
 /// The data that a node advertises.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Advert {
+pub(crate) struct Advert {
     /// Name of the node.
     pub id: String,
     pub env: String,
@@ -54,10 +54,10 @@ impl Advert {
 /// Multicast DNS cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-pub struct DiscoveryError(#[from] mdns_sd::Error);
+pub(crate) struct DiscoveryError(#[from] mdns_sd::Error);
 
 /// Advertises this node until stopped, and searches for other nodes on demand.
-pub struct Discovery {
+pub(crate) struct Discovery {
     daemon: ServiceDaemon,
     /// The mDNS instance name of this process.
     instance: String,
@@ -81,7 +81,7 @@ impl Discovery {
     /// # Errors
     ///
     /// Multicast DNS is unavailable, or the advert is too large.
-    pub fn start(advert: &Advert) -> Result<Self, DiscoveryError> {
+    pub(crate) fn start(advert: &Advert) -> Result<Self, DiscoveryError> {
         Self::over(ServiceDaemon::new()?, advert)
     }
 
@@ -111,7 +111,7 @@ impl Discovery {
     /// # Errors
     ///
     /// The advert is too large, or the mDNS daemon has stopped.
-    pub fn advertise(&self, advert: &Advert) -> Result<(), DiscoveryError> {
+    pub(crate) fn advertise(&self, advert: &Advert) -> Result<(), DiscoveryError> {
         let entries = [
             ("id", advert.id.as_str()),
             ("env", &advert.env),
@@ -132,7 +132,7 @@ impl Discovery {
     /// Returns the other nodes found in this environment, without duplicates. The first call starts
     /// the search.
     #[must_use]
-    pub fn found(&self) -> Vec<Advert> {
+    pub(crate) fn found(&self) -> Vec<Advert> {
         self.search(true);
         let found = self.found.lock();
         let mut adverts: Vec<_> = found.values().cloned().collect();
@@ -144,7 +144,7 @@ impl Discovery {
 
     /// Ends the search, until the next call of [`found`](Self::found). This node stays
     /// discoverable.
-    pub fn rest(&self) {
+    pub(crate) fn rest(&self) {
         self.search(false);
     }
 
@@ -154,7 +154,7 @@ impl Discovery {
     }
 
     /// Withdraws the advert and shuts down.
-    pub async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.search.abort();
         if let Ok(unregistered) = self
             .daemon
@@ -236,10 +236,10 @@ fn take(event: ServiceEvent, (own, env): &(String, String), found: &mut BTreeMap
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
     use mdns_sd::IfKind;
 
     use super::*;
-    use crate::runtime::clock;
 
     /// Longest wait for a query.
     const ASKED_WITHIN: Duration = Duration::from_secs(30);

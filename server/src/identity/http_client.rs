@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_security::outbound::{self, ExchangeError};
+use conclave_security::security::{
+    Credentials, MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
+};
 use conclave_shared::{ErrorCode, Problem};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
@@ -15,10 +19,6 @@ use tokio::net::TcpStream;
 
 use crate::config::{Config, HostPort};
 use crate::network;
-use crate::outbound::{self, ExchangeError};
-use crate::security::{
-    Credentials, MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
-};
 
 /// Maximum size of a buffered response.
 const BUFFERED_BYTES: usize = 1 << 20;

@@ -11,6 +11,8 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_core::formation::FormationState;
 use conclave_shared::{MemberAddress, NodeStatus, majority};
 use futures::FutureExt as _;
 use futures::future::{Fuse, FusedFuture as _, LocalBoxFuture, join, join_all};
@@ -21,9 +23,7 @@ use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, answer_limit, who_is_at, who_is_at_raft};
 use super::rejoin::recheck::{self, CheckResult};
 use crate::config::{Config, HostPort};
-use crate::formation::FormationState;
 use crate::running::RunningNode;
-use crate::runtime::{self, clock};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// A search by mDNS starts over after this time. Its queries would otherwise become an hour apart.

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::MemberAddress;
 use futures::future::{join, join_all};
 
@@ -14,7 +15,6 @@ use super::parts::NodeParts;
 use super::peer_status::{self, who_is_at};
 use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
-use crate::runtime;
 
 /// Delay before each check, so that an ordinary start needs none.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -1,18 +1,19 @@
 //! The components that exist before a node has an identity, and what its flags say about members.
 
+use conclave_api::gateway::Gateway;
+use conclave_api::multi::Multi;
+use conclave_base::runtime;
+use conclave_core::formation::{Group, normalised};
+use conclave_core::metrics::Metrics;
+use conclave_core::storage::{DataDirectory, Identity, Storage};
+
 use super::bootstrap::presence::Presence;
 use super::bootstrap::{PeerFlags, healing};
 use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::discovery::Discovery;
-use crate::formation::{Group, normalised};
-use crate::gateway::Gateway;
-use crate::metrics::Metrics;
-use crate::multi::Multi;
 use crate::network::PeerServer;
 use crate::running::{self, Components, RunningNode};
-use crate::runtime;
-use crate::storage::{DataDirectory, Identity, Storage};
 
 /// The components that exist before the node has an identity.
 pub(crate) struct NodeParts<'a> {

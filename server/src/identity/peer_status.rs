@@ -6,6 +6,8 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use conclave_core::formation::{FormRequest, Reply};
+use conclave_core::raft::ClusterId;
 use conclave_shared::api::cluster::NodeInfo;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
 use futures::future::join_all;
@@ -15,9 +17,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use super::http_client::{self, GetFailure, HttpFailure};
 use super::parts::NodeParts;
 use crate::config::{Config, HostPort};
-use crate::formation::{FormRequest, Reply};
 use crate::network::{LocalNode, PeerAddress, ask_forming, ask_status};
-use crate::raft::ClusterId;
 use crate::running::{RunningNode, member};
 
 /// A leader that is not in the membership is sought for this long after its last heartbeat.

@@ -11,6 +11,11 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
+use conclave_base::util::shell::quoted;
+use conclave_core::formation::{is_same_address, normalised};
+use conclave_core::node::{ForeignNode, Node, Suspension};
+use conclave_core::storage::{Formation, Identity, RivalCluster};
 use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
 use futures::future::{join, join_all};
@@ -19,13 +24,8 @@ use super::bootstrap::{FaultCause, Findings, IdFault, NameHolder};
 use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
 use crate::config::Config;
-use crate::formation::{is_same_address, normalised};
 use crate::network::{MAX_REDIAL_PAUSE, PeerAddress};
-use crate::node::{ForeignNode, Node, Suspension};
 use crate::running::RunningNode;
-use crate::runtime::{self, clock};
-use crate::storage::{Formation, Identity, RivalCluster};
-use crate::util::shell::quoted;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between checks, however many new callers there are.

@@ -2,10 +2,9 @@
 
 use std::io;
 
+use conclave_core::node::Reason;
+use conclave_security::security::is_secret_mismatch;
 use conclave_shared::api::cause::Cause;
-
-use crate::node::Reason;
-use crate::security::is_secret_mismatch;
 
 /// Returns the error's text and its cause.
 pub(super) fn reason_of(error: &io::Error) -> Reason {

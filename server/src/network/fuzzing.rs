@@ -2,6 +2,7 @@
 //! `tests/fuzz`.
 
 use bytes::BytesMut;
+use conclave_core::raft::encoded::Encoded;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio_util::codec::Decoder as _;
@@ -12,7 +13,6 @@ use super::wire::{
     Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
     SnapshotReply, codec, decode, encode,
 };
-use crate::raft::encoded::Encoded;
 
 /// Decodes the bytes as every kind of frame, and as a stream of frames.
 ///
@@ -69,24 +69,24 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
+    use conclave_core::formation::{DirectoryId, FormRequest, Group};
+    use conclave_core::node::{
+        Answer, AnswerMeta, BeatSender, Freshness, JoinRequest, PeerReply, PeerRequest, Proposal,
+        Timing,
+    };
+    use conclave_core::raft::{
+        ClusterId, Entry, LogId, Member, Membership, Payload, SnapshotMeta, TypeConfig, Vote,
+    };
     use conclave_shared::ReadLevel;
+    use conclave_state::{
+        Command, Key, KeyCondition, LockName, Op, Outcome, Put, RequestId, SessionId, Stamps,
+    };
     use openraft::entry::RaftEntry as _;
     use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
     use super::*;
-    use crate::formation::{DirectoryId, FormRequest, Group};
     use crate::network::LocalNode;
     use crate::network::wire::{BeatRequest, Purpose};
-    use crate::node::{
-        Answer, AnswerMeta, BeatSender, Freshness, JoinRequest, PeerReply, PeerRequest, Proposal,
-        Timing,
-    };
-    use crate::raft::{
-        ClusterId, Entry, LogId, Member, Membership, Payload, SnapshotMeta, TypeConfig, Vote,
-    };
-    use crate::state::{
-        Command, Key, KeyCondition, LockName, Op, Outcome, Put, RequestId, SessionId, Stamps,
-    };
 
     type Seed = (&'static str, Vec<u8>);
 
@@ -303,11 +303,11 @@ mod tests {
 
     #[test]
     fn no_peer_frame_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("peer_frame", super::peer_frame);
+        conclave_test_support::fuzzing::assert_survives("peer_frame", peer_frame);
     }
 
     #[test]
     fn the_seeds_are_what_this_version_writes() {
-        conclave_random::fuzzing::assert_corpus_is("peer_frame", &seeds());
+        conclave_test_support::fuzzing::assert_corpus_is("peer_frame", &seeds());
     }
 }

@@ -26,21 +26,20 @@ mod raft;
 mod rpc;
 mod wire;
 
-pub use accept::callers::RaftCallers;
-pub use accept::server::{PeerServer, PeerServices};
-pub use accept::waiting::{InviteHandler, WaitingNode};
-pub use dial::addresses::Addresses;
-pub use dial::dns::connect;
-pub use dial::restarts::OwnProcess;
-pub use multi::{MAX_REDIAL_PAUSE, share};
-pub use peek::peek_caller;
-pub use raft::client::PeerTransport;
-pub use raft::conflicts::ConflictGuard;
-pub use rpc::calls::Peers;
-pub use rpc::form::{FormHandler, ask_forming};
-pub use rpc::join::{AskError, ask_to_join};
-pub use rpc::reverse::{Callbacks, offer_callbacks};
-pub use rpc::status::{
+pub(crate) use accept::server::{PeerServer, PeerServices};
+pub(crate) use accept::waiting::{InviteHandler, WaitingNode};
+pub(crate) use dial::addresses::Addresses;
+pub(crate) use dial::dns::connect;
+pub(crate) use dial::restarts::OwnProcess;
+pub(crate) use multi::{MAX_REDIAL_PAUSE, share};
+pub(crate) use peek::peek_caller;
+pub(crate) use raft::client::PeerTransport;
+pub(crate) use raft::conflicts::ConflictGuard;
+pub(crate) use rpc::calls::Peers;
+pub(crate) use rpc::form::{FormHandler, ask_forming};
+pub(crate) use rpc::join::{AskError, ask_to_join};
+pub(crate) use rpc::reverse::{Callbacks, offer_callbacks};
+pub(crate) use rpc::status::{
     PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry, ask_status,
 };
-pub use wire::LocalNode;
+pub(crate) use wire::LocalNode;

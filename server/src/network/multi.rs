@@ -7,6 +7,12 @@ use std::future::Future;
 use std::io;
 use std::time::Duration;
 
+use conclave_api::multi::Multi;
+use conclave_api::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage};
+use conclave_api::multi::state::{MultiState, StateCopy};
+use conclave_base::runtime::{self, Task, clock, sleep_aligned};
+use conclave_core::node::Consensus;
+use conclave_core::raft::NodeId;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use parking_lot::Mutex;
@@ -17,12 +23,6 @@ use tokio_util::sync::CancellationToken;
 use super::Addresses;
 use super::dial::connect::Dialler;
 use super::wire::{Connection, LocalNode, Purpose, decode, encode};
-use crate::multi::Multi;
-use crate::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage};
-use crate::multi::state::{MultiState, StateCopy};
-use crate::node::Consensus;
-use crate::raft::NodeId;
-use crate::runtime::{self, Task, clock, sleep_aligned};
 
 /// Intervals between the receiver's reports, with and without progress.
 const REPORT: Duration = Duration::from_millis(100);
@@ -37,12 +37,17 @@ const LOOK: Duration = Duration::from_millis(100);
 const DIAL: Duration = Duration::from_secs(5);
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), MAX_REDIAL_PAUSE);
 /// Every member dials a missing member at least this often, with or without a leader.
-pub const MAX_REDIAL_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const MAX_REDIAL_PAUSE: Duration = Duration::from_secs(1);
 
 type Sink = SplitSink<Connection, bytes::Bytes>;
 
 /// Replicates changes to all other members. Runs until dropped.
-pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses, consensus: Consensus) {
+pub(crate) async fn share(
+    multi: Multi,
+    local: LocalNode,
+    addresses: Addresses,
+    consensus: Consensus,
+) {
     let dialler = Dialler::new(local.clone(), addresses.clone());
     let mut senders: BTreeMap<NodeId, Task> = BTreeMap::new();
     let mut is_known = false;

@@ -4,13 +4,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::Node;
+use conclave_core::storage::{Identity, LogStore, LowerBound};
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
-
-use crate::node::Node;
-use crate::runtime::{self, clock};
-use crate::storage::{Identity, LogStore, LowerBound};
 
 /// A new term, membership or verdict of divergence is recorded within this time.
 const POLL: Duration = Duration::from_millis(100);

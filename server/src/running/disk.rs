@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use conclave_base::runtime;
+use conclave_base::util::disk_room::DiskRoom;
+use conclave_core::storage::{DiskSpace, Snapshots, SyncMonitor};
 use conclave_shared::api::cluster::DiskState;
 
 use crate::config::Config;
-use crate::history::DiskRoom;
-use crate::runtime;
-use crate::storage::{DiskSpace, Snapshots, SyncMonitor};
 
 /// Polling intervals: normal, and when free space is near the reserve.
 const POLL: Duration = Duration::from_millis(100);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::node::Node;
-use crate::runtime::{self, clock};
-use crate::storage::etcd_addresses;
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::Node;
+use conclave_core::storage::etcd_addresses;
 
 /// Intervals at which the members are asked: while an address is missing, and otherwise.
 const MISSING_INTERVAL: Duration = Duration::from_millis(250);

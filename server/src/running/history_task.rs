@@ -1,14 +1,14 @@
 //! Opens a node's history, and runs the tasks that record and sync it.
 
 use anyhow::Context as _;
+use conclave_base::runtime::{self, Task};
+use conclave_core::events::Events;
+use conclave_core::history::{History, Limits};
+use conclave_core::storage::{DiskSpace, Identity, Storage};
 use conclave_shared::api::cluster::DiskState;
 
 use super::disk;
 use crate::config::{Config, HistoryOptions};
-use crate::events::Events;
-use crate::history::{History, Limits};
-use crate::runtime::{self, Task};
-use crate::storage::{DiskSpace, Identity, Storage};
 
 /// The history and the tasks that record and sync it.
 #[derive(Debug)]

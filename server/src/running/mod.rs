@@ -11,6 +11,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use conclave_api::multi::Multi;
+use conclave_base::runtime::{self, Task, clock};
+use conclave_core::events::Events;
+use conclave_core::history::History;
+use conclave_core::metrics::Metrics;
+use conclave_core::node::{
+    BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
+    NodeOptions, VotingMode,
+};
+use conclave_core::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
+use conclave_core::raft::{Member, NodeId};
+use conclave_core::storage::{
+    DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, StateMachine, Storage,
+};
 use conclave_shared::{MemberAddress, Role};
 use futures::future::OptionFuture;
 use tokio::sync::mpsc;
@@ -20,23 +34,9 @@ use self::bound_recorder::{BoundRecorder, FINISH_WAIT};
 use self::history_task::HistoryTask;
 use crate::backup::BackupScheduler;
 use crate::config::Config;
-use crate::events::Events;
-use crate::history::History;
-use crate::metrics::Metrics;
-use crate::multi::Multi;
 use crate::network::{
     Addresses, ConflictGuard, LocalNode, PeerServer, PeerServices, PeerTransport, Peers,
     offer_callbacks, share,
-};
-use crate::node::{
-    BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
-    NodeOptions, VotingMode,
-};
-use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
-use crate::raft::{Member, NodeId};
-use crate::runtime::{self, Task, clock};
-use crate::storage::{
-    DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, StateMachine, Storage,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -324,7 +324,7 @@ fn node_options(parts: &Components<'_>, identity: &Identity, memory: MemoryLimit
         env: config.shown_env.clone(),
         member: member_of(config, identity),
         raft: config.raft_options,
-        ui_build: crate::http::UI_BUILD,
+        ui_build: conclave_api::http::UI_BUILD,
         read_only: config.read_only,
         non_voter: config.non_voter,
         secret_ids: config
@@ -452,9 +452,10 @@ pub(crate) fn member_of(config: &Config, identity: &Identity) -> Member {
 mod tests {
     use std::time::Duration;
 
+    use conclave_core::raft::{ClusterId, RaftOptions};
+    use conclave_core::storage::DiskSpace;
+
     use super::*;
-    use crate::raft::{ClusterId, RaftOptions};
-    use crate::storage::DiskSpace;
 
     #[tokio::test]
     async fn a_raft_that_has_panicked_is_noticed() {

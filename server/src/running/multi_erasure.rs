@@ -1,8 +1,9 @@
 //! The step of an erasure that rewrites the files of the multi-master keys.
 
+use conclave_api::multi::Multi;
+use conclave_core::node::{MultiEraser, Node};
+
 use crate::backup::current_multi;
-use crate::multi::Multi;
-use crate::node::{MultiEraser, Node};
 
 pub(super) fn eraser(multi: Multi) -> MultiEraser {
     Box::new(move |node| Box::pin(erase(node, multi.clone())))

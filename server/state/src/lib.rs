@@ -1,9 +1,37 @@
-//! The replicated state machine: pure, synchronous, no IO, no clock, no randomness, no logging.
+//! The replicated state machine: keys, leases, locks, quotas and transactions. Its commands are the log format.
 //!
-//! [`apply`] is a function of (state, requests, index, command) and nothing else (invariant 1). The
-//! maps of a [`State`] are copy-on-write, so a clone takes constant time. Listings and snapshots
+//! It must not know Raft or a node. It is synchronous, and has no IO, clock, randomness or logging.
+//!
+//! Read [`apply`] first, and then `command.rs` and `machine/mod.rs`. `quota_plan` is no part of `apply`:
+//! it lets the API and the commands judge several transactions in advance.
+//!
+//! The maps of a [`State`] are copy-on-write, so a clone takes constant time. Listings and snapshots
 //! use a clone to read one revision while later commands are applied. [`Requests`] is an ordinary
 //! table, because its only other readers are outcome lookups and snapshots.
+//!
+//! # Invariants
+//!
+//! Their numbers are unique across the crates.
+//!
+//! - **1.** [`apply`] is a pure function of (state, requests, index, command). Time enters only as the
+//!   command's `log_time_ms`, and never decreases. `wall_time_ms` is for display, and for the cluster's
+//!   first session or token.
+//! - **2.** A refusal, such as a failed condition or an absent key, is an outcome: it is replicated, and
+//!   changes no key or lock. An IO error is no outcome, and is fatal for the node.
+//! - **7.** A revision is the log index of the entry that made the change. It rises on every node alike,
+//!   across restarts and leaders.
+//! - **13.** A request id is applied at most once. It belongs to a token's name; an id without a name
+//!   matches every name. A command received before the newest evicted outcome is refused, because its id
+//!   may already have been settled. The node dates the receipt by the leader's commit index, so lag causes
+//!   no refusal. A request that it reads within 3 s after a pause of its process is dated before that pause.
+//! - **16.** A key, lease or claim expires only by a committed tick, by log time, and not before its TTL.
+//!   A leader ticks at least every second while there is any deadline.
+//! - **18.** Each new session and fencing token is above all earlier ones, and is no revision. In a stored
+//!   log from before format 6, it is the index of its entry. A guarded command is applied only if its
+//!   token's holder holds the lock at that moment of the log.
+//!
+//! After each command, debug builds assert that holders are within their limits, that a quota's use is the
+//! sum of its keys, and that leases and keys name each other (`machine/assertions.rs`).
 
 mod batch;
 mod change;
@@ -19,6 +47,7 @@ mod locks;
 mod machine;
 mod numbers;
 mod outcome;
+pub mod quota_plan;
 mod quotas;
 mod range;
 mod record;

@@ -9,10 +9,10 @@ use std::fmt;
 use conclave_shared::api::quotas::QuotaInfo;
 use conclave_shared::plan::PartRoom;
 
-use crate::state::quota_bytes;
+use crate::quota_bytes;
 
 /// A key, and its value before and after a write.
-pub(crate) type ValueChange<'a> = (&'a [u8], Option<&'a [u8]>, Option<&'a [u8]>);
+pub type ValueChange<'a> = (&'a [u8], Option<&'a [u8]>, Option<&'a [u8]>);
 
 /// Changes that must share a transaction.
 struct SizedWrite {
@@ -46,8 +46,8 @@ impl SizedWrite {
 
 /// A quota that refuses a plan.
 #[derive(Debug)]
-pub(crate) struct QuotaExcess {
-    pub(crate) quota: QuotaInfo,
+pub struct QuotaExcess {
+    pub quota: QuotaInfo,
     /// The use after the plan. `None` if that is allowed, but one part would grow an exceeded quota.
     final_bytes: Option<u64>,
 }
@@ -69,7 +69,7 @@ impl fmt::Display for QuotaExcess {
     }
 }
 
-pub(crate) struct QuotaPlan {
+pub struct QuotaPlan {
     /// Sorted by prefix, so an inner quota follows its outer ones.
     quotas: Vec<QuotaInfo>,
     writes: Vec<SizedWrite>,
@@ -81,7 +81,7 @@ fn free_bytes(quota: &QuotaInfo) -> i64 {
 }
 
 /// Takes the space of a new key from the quotas. Returns false if one of them lacks it.
-pub(crate) fn take_space(quotas: &mut [QuotaInfo], key: &[u8], value: &[u8]) -> bool {
+pub fn take_space(quotas: &mut [QuotaInfo], key: &[u8], value: &[u8]) -> bool {
     let mut above = quotas
         .iter_mut()
         .filter(|it| key.starts_with(it.prefix.as_bytes()));
@@ -92,7 +92,7 @@ pub(crate) fn take_space(quotas: &mut [QuotaInfo], key: &[u8], value: &[u8]) -> 
 }
 
 impl QuotaPlan {
-    pub(crate) fn new(mut quotas: Vec<QuotaInfo>) -> Self {
+    pub fn new(mut quotas: Vec<QuotaInfo>) -> Self {
         quotas.sort_by(|one, other| one.prefix.cmp(&other.prefix));
         quotas.dedup_by(|one, other| one.prefix == other.prefix);
         let writes = Vec::new();
@@ -100,7 +100,7 @@ impl QuotaPlan {
     }
 
     /// Adds changes that must share a transaction, and take `bytes` of its room.
-    pub(crate) fn add(&mut self, changes: &[ValueChange<'_>], bytes: usize) {
+    pub fn add(&mut self, changes: &[ValueChange<'_>], bytes: usize) {
         let mut growth = BTreeMap::<usize, i64>::new();
         for &(key, before, after) in changes {
             let size = |value: Option<_>| value.map_or(0, |it| quota_bytes(key, it).cast_signed());
@@ -119,12 +119,12 @@ impl QuotaPlan {
     }
 
     /// Returns false if no write takes space in a quota, so that any division passes.
-    pub(crate) fn grows(&self) -> bool {
+    pub fn grows(&self) -> bool {
         self.writes.iter().any(SizedWrite::grows)
     }
 
     /// Returns false if the plan fits even without the space that it frees.
-    pub(crate) fn needs_freed_space(&self) -> bool {
+    pub fn needs_freed_space(&self) -> bool {
         self.check(|bytes| bytes.max(0)).is_err()
     }
 
@@ -150,7 +150,7 @@ impl QuotaPlan {
 
     /// Judges the whole plan, and returns up to `max_parts` parts. A part has the indexes of its
     /// writes, in the order in which they were added.
-    pub(crate) fn parts(
+    pub fn parts(
         mut self,
         room: PartRoom,
         max_parts: usize,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 use crate::linearizability::{CallEnd, CallResult};
 

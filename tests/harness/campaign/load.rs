@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tokio::task::JoinHandle;
 
 use super::dialect::Dialect;

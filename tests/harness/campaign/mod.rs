@@ -17,10 +17,11 @@ mod worker;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use conclave_test_support::Random;
+
 use crate::faults::plan::Class;
 use crate::linearizability::{self, CallHistory, Counts, SearchLimits};
 use chaos::FaultPeriod;
-use conclave_random::Random;
 pub use dialect::{Dialect, classify};
 use load::{Load, LoadPlan};
 pub use nemesis::{NODE_FAULTS, Nemesis, schedule};

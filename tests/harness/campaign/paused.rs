@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use conclave_random::{Random, fresh_seed};
+use conclave_test_support::{Random, fresh_seed};
 use tokio::sync::Barrier;
 
 use super::load::joined;

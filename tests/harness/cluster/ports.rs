@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use conclave_random::{Random, fresh_seed};
+use conclave_test_support::{Random, fresh_seed};
 
 const FIRST: u16 = 11_100;
 const COUNT: u16 = 4_900;

@@ -2,7 +2,7 @@
 //!
 //! Calls and answers have ranks instead of revisions: the first change has rank 2, the next rank 3.
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use serde_json::{Value, json};
 
 use super::JsonClient;

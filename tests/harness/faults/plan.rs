@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

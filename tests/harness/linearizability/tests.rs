@@ -1,6 +1,6 @@
 //! Tests the checker on fixed histories, and against a brute-force oracle and a second checker.
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::linearizability::history::Action;
 use todc_utils::specifications::Specification;

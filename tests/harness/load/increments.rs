@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 

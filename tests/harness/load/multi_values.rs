@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tokio::task::JoinHandle;
 
 use crate::cluster::{Cluster, TestNode};

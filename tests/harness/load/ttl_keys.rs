@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tokio::task::JoinSet;
 
 use crate::http::{Client, Request};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use serde_json::{Map, Value};
 use tokio::task::JoinHandle;
 

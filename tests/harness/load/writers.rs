@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use conclave_random::{Random, fresh_seed};
+use conclave_test_support::{Random, fresh_seed};
 use serde_json::Value;
 use tokio::task::JoinHandle;
 

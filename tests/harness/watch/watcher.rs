@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 

@@ -4,17 +4,17 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_base::runtime;
+use conclave_core::node::read::backup::Backup;
 use futures::stream::{self, BoxStream, StreamExt as _};
 
 use super::{BOTH_PARTS, PaddedBackup};
 use crate::multi::{MultiState, state_file};
-use crate::node::read::backup::Backup;
-use crate::runtime;
 
 /// Each part counts as a running backup until it is sent or dropped.
-pub(crate) struct BackupContents {
-    pub(crate) multi: Arc<MultiState>,
-    pub(crate) snapshot: Backup,
+pub struct BackupContents {
+    pub multi: Arc<MultiState>,
+    pub snapshot: Backup,
 }
 
 /// Encodes what precedes the snapshot. Each step blocks.
@@ -26,7 +26,7 @@ fn multi_part(multi: &MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> +
 
 impl BackupContents {
     /// Returns the encoded backup. The reader must stop at the first error.
-    pub(crate) fn chunks(self) -> BoxStream<'static, io::Result<Bytes>> {
+    pub fn chunks(self) -> BoxStream<'static, io::Result<Bytes>> {
         let start = (multi_part(&self.multi), self.multi);
         let multi = stream::try_unfold(start, |(mut records, state)| async move {
             let (record, records) = runtime::blocking(move || (records.next(), records)).await?;

@@ -4,14 +4,15 @@
 mod contents;
 mod padded;
 
-pub(crate) use contents::BackupContents;
-pub(crate) use padded::{PADDED, PaddedBackup, PaddedReader};
+pub use contents::BackupContents;
+pub(crate) use padded::PaddedBackup;
+pub use padded::{PADDED, PaddedReader};
 
 /// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
 /// record length far above the limit. The multi-master part follows even if it is empty, so that
 /// `restore` looks for no second file.
-pub(crate) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";
+pub const BOTH_PARTS: &[u8] = b"conclave backup 1\n";
 
 /// The `Accept` header that asks for a backup without its multi-master part. It is no query
 /// parameter, because a node of 0.9.0 would refuse that.
-pub(crate) const SNAPSHOT_ONLY: &str = "application/vnd.conclave.snapshot";
+pub const SNAPSHOT_ONLY: &str = "application/vnd.conclave.snapshot";

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::BOTH_PARTS;
 
 /// The first bytes of a padded backup. As with [`BOTH_PARTS`], no snapshot begins with them.
-pub(crate) const PADDED: &[u8; BOTH_PARTS.len()] = b"conclave padded 1\n";
+pub const PADDED: &[u8; BOTH_PARTS.len()] = b"conclave padded 1\n";
 const HEADER_BYTES: u64 = (PADDED.len() + size_of::<u64>()) as u64;
 const BLOCK_BYTES: u64 = 512;
 
@@ -57,7 +57,7 @@ impl PaddedBackup {
 }
 
 /// Reads the backup inside a padded one.
-pub(crate) struct PaddedReader<R> {
+pub struct PaddedReader<R> {
     backup: io::Take<R>,
     backup_bytes: u64,
     checksum: Sha256,
@@ -65,7 +65,7 @@ pub(crate) struct PaddedReader<R> {
 
 impl<R: Read> PaddedReader<R> {
     /// `input` continues after [`PADDED`].
-    pub(crate) fn new(mut input: R) -> io::Result<Self> {
+    pub fn new(mut input: R) -> io::Result<Self> {
         let mut length = [0; size_of::<u64>()];
         input.read_exact(&mut length)?;
         let backup_bytes = u64::from_be_bytes(length);
@@ -79,7 +79,7 @@ impl<R: Read> PaddedReader<R> {
     }
 
     /// Checks that the padding and the checksum follow the backup, and nothing else.
-    pub(crate) fn finish(mut self) -> io::Result<()> {
+    pub fn finish(mut self) -> io::Result<()> {
         let mut expected = padding(self.backup_bytes);
         self.checksum.update(&expected);
         expected.extend(self.checksum.finalize());

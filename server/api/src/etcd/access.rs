@@ -4,6 +4,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_security::security::{
+    CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken, mentions_token,
+    securing_refusal,
+};
 use conclave_shared::ErrorCode;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
@@ -12,11 +17,6 @@ use tonic::{Code, Status};
 
 use super::error::{self, StatusCause};
 use crate::gateway::{Caller, GatewayError};
-use crate::runtime::clock;
-use crate::security::{
-    CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken, mentions_token,
-    securing_refusal,
-};
 use crate::serving::{Edge, OpenClient};
 
 /// Longest wait before the wall clock is read again, because it may have been set.
@@ -165,8 +165,9 @@ pub(super) fn refusal_code(status: &Status) -> Option<ErrorCode> {
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::node::ServiceError;
+
     use super::*;
-    use crate::node::ServiceError;
 
     #[test]
     fn a_refusal_is_audited_by_its_cause_and_not_by_its_text() {
@@ -179,7 +180,7 @@ mod tests {
             (error::bad_password(), Some(ErrorCode::Unauthenticated)),
             (error::denied(), Some(ErrorCode::Forbidden)),
             (error::tls_required(), Some(ErrorCode::TlsRequired)),
-            (ServiceError::ReadOnly.into(), None),
+            (error::of_service(ServiceError::ReadOnly), None),
             (error::invalid("a client's text: user name is empty"), None),
         ] {
             assert_eq!(refusal_code(&status), code, "{status}");

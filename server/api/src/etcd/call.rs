@@ -4,7 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime;
+use conclave_core::metrics::SlowClient;
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::{Answer, NodeStamp, ServiceError, WriteRequest};
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{Op, Outcome};
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use parking_lot::Mutex;
 use prost::Message;
@@ -20,12 +25,7 @@ use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
 use super::{error, grpc};
 use crate::gateway::ReadNeed;
-use crate::metrics::SlowClient;
-use crate::node::watch::CallNeeds;
-use crate::node::{Answer, NodeStamp, ServiceError, WriteRequest};
-use crate::runtime;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
-use crate::state::{Op, Outcome};
 
 /// Responses up to this size are encoded on the connection's thread.
 const SMALL_REPLY_BYTES: usize = 64 << 10;
@@ -229,7 +229,7 @@ impl EtcdCall {
 
     /// Returns what a response's header says about this node.
     pub(super) fn stamp(&self) -> Result<NodeStamp, Status> {
-        Ok(self.edge.stamp()?)
+        self.edge.stamp().map_err(error::of_service)
     }
 
     /// Reads the request of a call whose response is a stream.

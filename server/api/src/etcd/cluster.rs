@@ -1,5 +1,6 @@
 //! The calls of the services `Cluster`, `Maintenance` and `Auth` that are served.
 
+use conclave_core::node::ServiceError;
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{MemberAddress, Role};
 use tonic::{Code, Status};
@@ -13,7 +14,6 @@ use super::messages::cluster::{
     MemberListResponse, MoveLeaderRequest, NOSPACE, ResponseHeader, StatusResponse,
 };
 use crate::gateway::Need;
-use crate::node::ServiceError;
 
 /// The reported version. etcd's Go client can refuse a server that is two minor versions older.
 pub(super) const VERSION: &str = "3.6.5";
@@ -138,7 +138,7 @@ pub(super) async fn move_leader(
         Err(error @ (ServiceError::MembershipConflict(_) | ServiceError::ChangeUnfinished(_))) => {
             Err(error::own(Code::FailedPrecondition, error))
         }
-        Err(error) => Err(error.into()),
+        Err(other) => Err(error::of_service(other)),
     }
 }
 

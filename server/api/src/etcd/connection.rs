@@ -8,6 +8,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_core::metrics::{
+    self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient,
+};
+use conclave_security::security::{MaybeTls, is_refused_certificate, starts_with_tls};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_TYPE;
@@ -34,9 +39,6 @@ use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::websocket::{WebSocketRelay, is_handshake};
 use super::{error, grpc, json, probes};
-use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
-use crate::runtime::clock;
-use crate::security::{MaybeTls, is_refused_certificate, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, DefaultLabel, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
@@ -348,7 +350,7 @@ async fn admit(call: &EtcdCall) -> Result<(), Status> {
     {
         return Err(error::no_leader());
     }
-    if call.needs_leader && !call.edge.finds_leader().await? {
+    if call.needs_leader && !call.edge.finds_leader().await.map_err(error::of_service)? {
         return Err(error::no_leader());
     }
     Ok(())

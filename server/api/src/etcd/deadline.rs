@@ -6,6 +6,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use futures::{StreamExt as _, stream};
 use http::HeaderMap;
 use tokio::time::{Sleep, sleep_until};
@@ -13,7 +14,6 @@ use tonic::Status;
 
 use super::call::ReplyStream;
 use super::error;
-use crate::runtime::clock;
 
 /// A longer timeout counts as none.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3_600);

@@ -3,7 +3,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use conclave_core::node::ReadOptions;
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::watch::spans::SpanEvent;
 use conclave_shared::ReadLevel;
+use conclave_state::{Batch, BatchOutcome, Change, Key, Operand, Record, Span, Step, StepResult};
 use futures::{TryFutureExt as _, stream};
 use tonic::Status;
 
@@ -18,11 +22,7 @@ use super::messages::locks::{
 use super::queue::{self, QueueRequest, QueueWatch};
 use super::{error, steps};
 use crate::gateway::ReadNeed;
-use crate::node::ReadOptions;
-use crate::node::watch::CallNeeds;
-use crate::node::watch::spans::SpanEvent;
 use crate::serving::{BudgetShare, SMALL_BYTES};
-use crate::state::{Batch, BatchOutcome, Change, Key, Operand, Record, Span, Step, StepResult};
 
 /// A leader's key and record, and the revision at which it had them.
 type LeaderRecord = (Key, Arc<Record>, u64);
@@ -126,7 +126,7 @@ async fn read_despite_lag(call: &EtcdCall, step: Step) -> Result<BatchOutcome, S
     }
     let options = ReadOptions::level(ReadLevel::Consistent);
     let node = call.edge.reader(ReadNeed::Batch(&batch), &options).await?;
-    Ok(node.read_at_leader(batch).await?)
+    node.read_at_leader(batch).await.map_err(error::of_service)
 }
 
 async fn leader_reply(

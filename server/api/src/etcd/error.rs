@@ -3,13 +3,13 @@
 use std::error::Error as _;
 use std::sync::Arc;
 
+use conclave_core::node::ServiceError;
 use conclave_shared::ErrorCode;
+use conclave_state::{InvalidBatch, LeaseRefusal, Rejection};
 use http::StatusCode;
 use tonic::{Code, Status};
 
 use crate::gateway::{GatewayError, quota_refusal};
-use crate::node::ServiceError;
-use crate::state::{InvalidBatch, LeaseRefusal, Rejection};
 
 /// Tells apart errors that share a gRPC code. It is the source of a [`Status`], which is never sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -181,33 +181,31 @@ impl From<GatewayError> for Status {
                 tracing::debug!("refused a request of the etcd API: {detail}");
                 denied()
             }
-            GatewayError::Service(error) => error.into(),
+            GatewayError::Service(error) => of_service(error),
             GatewayError::Multi(error) => internal(error),
         }
     }
 }
 
-impl From<ServiceError> for Status {
-    fn from(error: ServiceError) -> Self {
-        match error {
-            ServiceError::NoLeader { .. }
-            | ServiceError::Starting(_)
-            | ServiceError::Draining
-            | ServiceError::Removed => no_leader(),
-            ServiceError::OutcomeUnknown { .. } | ServiceError::NotCaughtUp { .. } => timed_out(),
-            ServiceError::Overloaded => overloaded(),
-            ServiceError::DiskFull | ServiceError::MemoryFull { .. } => {
-                known(Code::ResourceExhausted, "mvcc: database space exceeded")
-            }
-            ServiceError::Lease(refusal) => lease_refused(refusal),
-            ServiceError::Diverged(_) | ServiceError::OwnStateDiverged(_) => {
-                own(Code::Unavailable, error)
-            }
-            ServiceError::TooManyStreams { .. } => own(Code::ResourceExhausted, error),
-            ServiceError::ReadOnly => own(Code::PermissionDenied, error),
-            ServiceError::InvalidArgument(_) => own(Code::InvalidArgument, error),
-            error => internal(error),
+pub(super) fn of_service(error: ServiceError) -> Status {
+    match error {
+        ServiceError::NoLeader { .. }
+        | ServiceError::Starting(_)
+        | ServiceError::Draining
+        | ServiceError::Removed => no_leader(),
+        ServiceError::OutcomeUnknown { .. } | ServiceError::NotCaughtUp { .. } => timed_out(),
+        ServiceError::Overloaded => overloaded(),
+        ServiceError::DiskFull | ServiceError::MemoryFull { .. } => {
+            known(Code::ResourceExhausted, "mvcc: database space exceeded")
         }
+        ServiceError::Lease(refusal) => lease_refused(refusal),
+        ServiceError::Diverged(_) | ServiceError::OwnStateDiverged(_) => {
+            own(Code::Unavailable, error)
+        }
+        ServiceError::TooManyStreams { .. } => own(Code::ResourceExhausted, error),
+        ServiceError::ReadOnly => own(Code::PermissionDenied, error),
+        ServiceError::InvalidArgument(_) => own(Code::InvalidArgument, error),
+        error => internal(error),
     }
 }
 

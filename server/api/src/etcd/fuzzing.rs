@@ -1,6 +1,7 @@
 //! Checks arbitrary input of the etcd API: as HTTP/2, gRPC and JSON, as messages, and as batches.
 
 use bytes::Bytes;
+use conclave_state::{Batch, Command, Op, Outcome, RequestId, Requests, State};
 use futures::{FutureExt as _, StreamExt as _, stream};
 
 use super::call::{MessageEncoding, RequestStream};
@@ -9,7 +10,6 @@ use super::messages::leases::LeaseGrantRequest;
 use super::messages::locks::ProclaimRequest;
 use super::messages::watch::WatchStreamRequest;
 use super::{grpc, http2, json, steps};
-use crate::state::{self, Batch, Command, Op, Outcome, RequestId, Requests, State};
 
 /// The first byte is the size of the chunks in which the rest arrives.
 ///
@@ -80,7 +80,7 @@ fn apply((state, requests): &mut (State, Requests), index: u64, batch: Batch) {
     let logged = postcard::to_stdvec(&command).expect("a command can be encoded");
     assert_eq!(postcard::from_bytes(&logged).as_ref(), Ok(&command));
     let before = state.hash();
-    let applied = state::apply(state, requests, index, &command);
+    let applied = conclave_state::apply(state, requests, index, &command);
     if matches!(applied.outcome, Outcome::Rejected(_)) {
         assert_eq!((state.hash(), applied.changes.len()), (before, 0));
     }
@@ -100,6 +100,6 @@ fn apply((state, requests): &mut (State, Requests), index: u64, batch: Batch) {
 mod tests {
     #[test]
     fn no_etcd_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("etcd", super::etcd);
+        conclave_test_support::fuzzing::assert_survives("etcd", super::etcd);
     }
 }

@@ -1,6 +1,7 @@
 //! Calls as JSON over HTTP.
 
 use bytes::{Bytes, BytesMut};
+use conclave_security::security::mentions_token;
 use conclave_shared::limits;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
@@ -16,7 +17,6 @@ use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_B
 use super::error::StatusCause;
 use super::methods::{MethodHandler, MethodRow, not_served};
 use super::{error, probes, websocket};
-use crate::security::mentions_token;
 use crate::serving::browser;
 
 /// Largest body: a request in base64, with room for the names of the fields of a long transaction.

@@ -4,7 +4,11 @@ use std::sync::Arc;
 use std::vec;
 
 use bytes::Bytes;
+use conclave_core::node::{NodeStamp, ReadOptions, ServiceError};
 use conclave_shared::ReadLevel;
+use conclave_state::{
+    Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
+};
 use prost::Message;
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -17,11 +21,7 @@ use super::messages::keys::{
 };
 use super::{error, steps};
 use crate::gateway::{GatewayError, ReadNeed};
-use crate::node::{NodeStamp, ReadOptions, ServiceError};
 use crate::serving::PageTurn;
-use crate::state::{
-    Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
-};
 
 /// Bytes of an encoded record besides its key and its value, at most.
 pub(super) const RECORD_BYTES: usize = 48;
@@ -202,7 +202,10 @@ async fn read(
         *turn = Some(taken.map_err(|_waited| ServiceError::Overloaded)?);
         Ok(())
     };
-    let answer = node.read_batch(level, batch, limit, take_turn).await?;
+    let answer = node
+        .read_batch(level, batch, limit, take_turn)
+        .await
+        .map_err(error::of_service)?;
     match answer.value {
         Ok(outcome) => Ok((outcome, answer.meta.term)),
         Err(Rejection::BatchTooLarge(BatchLimit::Returned)) => Err(error::own(

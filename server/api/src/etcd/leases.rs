@@ -4,7 +4,11 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::{ReadOptions, ServiceError};
 use conclave_shared::ReadLevel;
+use conclave_state::StateView;
+use conclave_state::{LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::{Code, Status};
 
@@ -15,9 +19,6 @@ use super::messages::leases::{
     LeaseGrantRequest, LeaseLeasesResponse, LeaseRequest, LeaseResponse, LeaseStatus,
 };
 use crate::gateway::{GatewayError, Need, ReadNeed};
-use crate::node::watch::CallNeeds;
-use crate::node::{ReadOptions, ServiceError, StateView};
-use crate::state::{LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
 /// A shorter TTL is raised, a longer one refused.
 const TTL_SECONDS: RangeInclusive<i64> = 2..=9_000_000_000;
@@ -104,7 +105,7 @@ async fn renew(call: EtcdCall, bytes: Bytes) -> Result<EncodedReply, Status> {
 async fn current_view(call: &EtcdCall) -> Result<Arc<StateView>, Status> {
     let options = ReadOptions::level(ReadLevel::Consistent);
     let node = call.edge.reader(ReadNeed::AnyData, &options).await?;
-    Ok(node.view(&options).await?.value)
+    Ok(node.view(&options).await.map_err(error::of_service)?.value)
 }
 
 pub(super) async fn time_to_live(

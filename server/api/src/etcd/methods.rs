@@ -1,12 +1,12 @@
 //! The table of the calls that are served. Every other call is answered with code 12.
 
 use bytes::Bytes;
+use conclave_core::metrics::Method::{self, Other, Read, Write};
 use futures::future::{BoxFuture, ready};
 use tonic::{Code, Status};
 
 use super::call::{EncodedReply, EtcdCall, ReplyStream, RequestStream};
 use super::{cluster, elections, error, keys, leases, locks, probes, snapshot, watch};
-use crate::metrics::Method::{self, Other, Read, Write};
 
 /// One call of the API.
 pub(super) struct MethodRow {

@@ -24,7 +24,7 @@ mod methods;
 mod probes;
 mod queue;
 mod snapshot;
-pub(crate) mod source;
+pub mod source;
 mod steps;
 mod watch;
 mod websocket;

@@ -1,5 +1,6 @@
 //! What monitors ask: `/version`, `/health`, `/livez`, `/readyz`, `/metrics` and gRPC's health check.
 
+use conclave_core::metrics::old_text;
 use futures::{StreamExt as _, stream};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -13,7 +14,6 @@ use super::json::whole;
 use super::messages::cluster::{HealthCheckRequest, HealthCheckResponse};
 use super::{cluster, error};
 use crate::gateway::{GatewayError, Need};
-use crate::metrics::old_text;
 use crate::serving::Edge;
 
 const SERVING: i32 = 1;

@@ -8,7 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
+use conclave_core::metrics::RequestedWait;
+use conclave_core::node::locks::{KeyTurn, QueuedKey};
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::watch::spans::{SpanEvent, SpanStream, SpanWatch};
+use conclave_core::node::{ReadOptions, Routing, ServiceError, WriteRequest};
 use conclave_shared::ReadLevel;
+use conclave_state::{
+    Batch, BatchOutcome, Comparison, Key, Op, Operand, Outcome, RangeDetail, RangeQuery, Record,
+    Rejection, Relation, RequestId, SortField, Span, Step, StepResult, StoredOutcome,
+};
 use tokio::sync::oneshot;
 use tonic::{Code, Status};
 
@@ -16,16 +26,6 @@ use super::call::EtcdCall;
 use super::messages::keys::PutRequest;
 use super::{error, keys, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
-use crate::metrics::RequestedWait;
-use crate::node::locks::{KeyTurn, QueuedKey};
-use crate::node::watch::CallNeeds;
-use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch};
-use crate::node::{ReadOptions, Routing, ServiceError, WriteRequest};
-use crate::runtime::clock;
-use crate::state::{
-    Batch, BatchOutcome, Comparison, Key, Op, Operand, Outcome, RangeDetail, RangeQuery, Record,
-    Rejection, Relation, RequestId, SortField, Span, Step, StepResult, StoredOutcome,
-};
 
 /// TTL of the lease that a caller without one gets, as in etcd.
 const DEFAULT_TTL_MS: u64 = 60_000;
@@ -123,7 +123,11 @@ pub(super) struct QueueWatch {
 
 impl QueueWatch {
     pub(super) fn new(call: &EtcdCall) -> Result<Self, Status> {
-        let stream = call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?;
+        let stream = call
+            .edge
+            .local_reader(ReadNeed::AnyData)?
+            .span_stream()
+            .map_err(error::of_service)?;
         Ok(Self {
             stream,
             ids: Vec::new(),
@@ -229,10 +233,13 @@ async fn own_entry(
         if kept.await.is_ok() {
             return Some(());
         }
-        tokio::time::timeout(REMOVAL_LIMIT, patiently(|| removal.run()))
-            .await
-            .ok()?
-            .ok()
+        tokio::time::timeout(
+            REMOVAL_LIMIT,
+            patiently(|| async { removal.run().await.map_err(error::of_service) }),
+        )
+        .await
+        .ok()?
+        .ok()
     };
     if removed.await.is_none() {
         tracing::warn!("the key {key:?} of a waiter that has left may stay until its lease ends");

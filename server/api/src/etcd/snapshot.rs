@@ -1,5 +1,7 @@
 //! The call `Snapshot`: streams a Conclave backup in the form that etcd's clients save.
 
+use conclave_core::node::ServiceError;
+use conclave_core::node::watch::CallNeeds;
 use conclave_shared::ReadLevel;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tonic::{Code, Status};
@@ -10,8 +12,6 @@ use super::error;
 use super::messages::cluster::SnapshotResponse;
 use crate::backup_file::BackupContents;
 use crate::gateway::GatewayError;
-use crate::node::ServiceError;
-use crate::node::watch::CallNeeds;
 
 /// The size of one message's data, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;

@@ -3,15 +3,15 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use conclave_state::{
+    Comparison, Key, LeaseId, Lifetime, Operand, Put, PutStep, RangeDetail, RangeQuery, Relation,
+    SortField, Span, Step,
+};
 use tonic::{Code, Status};
 
 use super::error::{invalid, own};
 use super::messages::keys::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
-};
-use crate::state::{
-    self, Comparison, Key, LeaseId, Lifetime, Operand, Put, PutStep, RangeDetail, RangeQuery,
-    Relation, SortField, Span, Step,
 };
 
 /// etcd's values have no content type.
@@ -88,7 +88,7 @@ pub(super) fn put(request: &PutRequest) -> Result<Step, Status> {
         put: Put {
             key: Key::from_bytes(key).map_err(|error| own(Code::InvalidArgument, error))?,
             value: request.value.clone(),
-            content_type: state::shared(CONTENT_TYPE),
+            content_type: conclave_state::shared(CONTENT_TYPE),
             lifetime: match request.lease {
                 0 => Lifetime::Forever,
                 id => Lifetime::Lease(LeaseId(id.cast_unsigned())),

@@ -4,7 +4,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 
 use bytes::Bytes;
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
 use conclave_shared::{ErrorCode, limits};
+use conclave_state::{Change, KeyChange, Rejection, Span};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use tonic::{Code, Status};
 
@@ -17,10 +20,7 @@ use super::messages::watch::{
 };
 use super::{error, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
-use crate::node::watch::CallNeeds;
-use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
 use crate::serving::{BudgetShare, SMALL_BYTES};
-use crate::state::{Change, KeyChange, Rejection, Span};
 
 /// The id of a message that belongs to no single watch.
 const NO_WATCH: i64 = -1;
@@ -53,7 +53,11 @@ pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStr
     let watch = EtcdWatch {
         call: call.clone(),
         requests: Some(requests),
-        watches: call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?,
+        watches: call
+            .edge
+            .local_reader(ReadNeed::AnyData)?
+            .span_stream()
+            .map_err(error::of_service)?,
         fragmenting: BTreeSet::new(),
         unsent: None,
     };

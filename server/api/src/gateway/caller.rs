@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use conclave_security::security::VerifiedToken;
 use parking_lot::Mutex;
 
 use super::token_check::StreamNeed;
-use crate::security::VerifiedToken;
 
 /// What an API has found out about the sender of a request.
 #[derive(Debug)]

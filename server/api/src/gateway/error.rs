@@ -1,12 +1,12 @@
 //! Why the gateway refuses a request. Each API maps this to its own statuses.
 
+use conclave_core::node::ServiceError;
 use conclave_shared::ErrorCode;
 
 use crate::multi;
-use crate::node::ServiceError;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum GatewayError {
+pub enum GatewayError {
     #[error("no token: this node is secured")]
     NoToken,
     #[error("token {name} expired {ago} s ago by this node's clock; create a new token")]

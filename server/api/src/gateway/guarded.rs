@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_core::node::{Node, ReadOptions, ServiceError};
+use conclave_security::security::VerifiedToken;
 use conclave_shared::api::access::Permission;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::RequestId;
 
 use super::{Caller, Gateway, GatewayError, Need, suspension};
 use crate::multi::{Multi, MultiWrite};
-use crate::node::{Node, ReadOptions, ServiceError};
-use crate::security::VerifiedToken;
-use crate::state::RequestId;
 
 impl Gateway {
     /// Returns a clone that carries the caller of one request to a secured node.
@@ -28,7 +28,7 @@ impl Gateway {
         self.caller.as_deref()
     }
 
-    pub(crate) fn token(&self) -> Option<&VerifiedToken> {
+    pub fn token(&self) -> Option<&VerifiedToken> {
         self.caller()?.token.as_deref()
     }
 

@@ -7,26 +7,27 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use conclave_core::events::{PastKeys, RingEntry};
+use conclave_core::node::locks::{Hold, HoldError, KeyTurn, QueuedKey};
+use conclave_core::node::read::differences::{ComparedPage, RevisionComparison};
+use conclave_core::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
+use conclave_core::node::read::member_history::HistoryScope;
+use conclave_core::node::watch::CallNeeds;
+use conclave_core::node::watch::spans::SpanStream;
+use conclave_core::node::{
+    Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, WriteRequest,
+};
 use conclave_shared::api::cluster::MemberPlan;
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::api::timeline::ClusterTimeline;
 use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
-
-use crate::events::{PastKeys, RingEntry};
-use crate::multi::{self, Multi, PeerContact};
-use crate::node::locks::{Hold, HoldError, KeyTurn, QueuedKey};
-use crate::node::read::differences::{ComparedPage, RevisionComparison};
-use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
-use crate::node::read::member_history::HistoryScope;
-use crate::node::watch::CallNeeds;
-use crate::node::watch::spans::SpanStream;
-use crate::node::{
-    Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView, WriteRequest,
-};
-use crate::state::{
+use conclave_state::StateView;
+use conclave_state::{
     Batch, BatchOutcome, Change, ChangeSet, Key, LockLimit, LockName, Op, Record, Rejection, Span,
     State,
 };
+
+use crate::multi::{self, Multi, PeerContact};
 
 type ReadResult<T> = Result<Answer<T>, ServiceError>;
 
@@ -100,7 +101,7 @@ impl MultiStatusView<'_> {
 }
 
 /// Reads keys, locks and leases. The handler keeps to the names in its [`ReadNeed`](super::ReadNeed).
-pub(crate) struct DataReader(pub(super) Arc<Node>, pub(super) HistoryScope);
+pub struct DataReader(pub(super) Arc<Node>, pub(super) HistoryScope);
 
 impl DataReader {
     /// Sets whose history is read. A later page needs no leader, but the history of the first page.
@@ -116,15 +117,11 @@ impl DataReader {
         self.0.erased_revision()
     }
 
-    pub(crate) async fn get(
-        &self,
-        options: &ReadOptions,
-        key: &Key,
-    ) -> ReadResult<Option<Arc<Record>>> {
+    pub async fn get(&self, options: &ReadOptions, key: &Key) -> ReadResult<Option<Arc<Record>>> {
         self.0.get(options, key).await
     }
 
-    pub(crate) async fn view(&self, options: &ReadOptions) -> ReadResult<Arc<StateView>> {
+    pub async fn view(&self, options: &ReadOptions) -> ReadResult<Arc<StateView>> {
         self.0.view(options).await
     }
 
@@ -265,7 +262,7 @@ impl CleanupWrite {
 }
 
 /// Takes one lock for a connection.
-pub(crate) struct LockAccess {
+pub struct LockAccess {
     pub(super) node: Arc<Node>,
     pub(super) lock: LockName,
 }

@@ -8,12 +8,12 @@
 use std::convert::identity;
 use std::sync::Arc;
 
+use conclave_core::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
 use conclave_shared::ReadLevel;
 use conclave_shared::api::access::Permission;
+use conclave_state::{Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, State};
 
 use super::{Gateway, Need};
-use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, State};
 
 /// What a caller wants of a lease without an owner.
 #[derive(Clone, Copy)]

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use conclave_base::runtime::clock;
+use conclave_base::util::token_keys::TokenKeys;
+use conclave_core::node::ServiceError;
+use conclave_security::login::{Entitlement, Login, LoginError, LoginProof};
+use conclave_security::security::{TokenKey, revocation_keys};
 use conclave_shared::api::login::{LoginGrant, LoginOffer};
 
 use super::Gateway;
-use crate::login::{Entitlement, Login, LoginError, LoginProof};
-use crate::node::ServiceError;
-use crate::runtime::clock;
-use crate::security::{TokenKey, revocation_keys};
-use crate::util::token_keys::TokenKeys;
 
 /// Why a caller gets no token.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub(crate) enum LoginFailure {
 
 impl Gateway {
     /// Offers log-ins. Later calls are ignored.
-    pub(crate) fn set_login(&self, login: Arc<Login>) {
+    pub fn set_login(&self, login: Arc<Login>) {
         drop(self.shared.login.set(login));
     }
 

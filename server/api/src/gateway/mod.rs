@@ -27,15 +27,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use conclave_base::runtime::clock;
+use conclave_core::node::read::listing::Pins;
+use conclave_core::node::{JoinOutcome, Node, NodeStamp, Reason, ServiceError};
+use conclave_security::login::Login;
 use conclave_shared::{NodeStatus, Role};
 use tokio::sync::{Mutex, Notify, Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::login::Login;
 use crate::multi::Multi;
-use crate::node::read::listing::Pins;
-use crate::node::{JoinOutcome, Node, NodeStamp, Reason, ServiceError};
-use crate::runtime::clock;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
@@ -278,7 +278,7 @@ impl Gateway {
 
     /// Returns true once [`drain`](Self::drain) was called.
     #[must_use]
-    pub fn is_draining(&self) -> bool {
+    pub(crate) fn is_draining(&self) -> bool {
         self.shared.draining.is_cancelled()
     }
 
@@ -338,13 +338,13 @@ impl Gateway {
     }
 
     /// Returns why a request that needs a leader must wait; `None` if there is a leader.
-    pub(crate) fn waits_for(&self) -> Option<String> {
+    pub fn waits_for(&self) -> Option<String> {
         self.suspension()
             .or_else(|| self.waiting(self.status().ok().as_ref()))
     }
 
     /// Returns the node's status for probes and browser checks, which need no token.
-    pub(crate) fn status(&self) -> Result<NodeStatus, ServiceError> {
+    pub fn status(&self) -> Result<NodeStatus, ServiceError> {
         Ok(self.unchecked_node()?.status())
     }
 

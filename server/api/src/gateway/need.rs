@@ -5,12 +5,12 @@
 
 use std::borrow::Cow;
 
+use conclave_core::events::{ChangeKind, Filter};
+use conclave_core::node::WriteRequest;
 use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
+use conclave_state::{Batch, Deletion, Effect, Key};
 
 use super::GatewayError;
-use crate::events::{ChangeKind, Filter};
-use crate::node::WriteRequest;
-use crate::state::{Batch, Deletion, Effect, Key};
 
 /// Compaction needs the right to write this key, in which Kubernetes records its compactions.
 const COMPACTION_KEY: &str = "compact_rev_key";
@@ -19,7 +19,7 @@ const COMPACTION_KEY: &str = "compact_rev_key";
 const ANY_PREFIX: &str = " for at least one prefix";
 
 /// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
-/// of a listing. For a binary key it is the [leading text](crate::state::leading_text).
+/// of a listing. For a binary key it is the [leading text](conclave_state::leading_text).
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Need<'a> {
     Status,
@@ -42,7 +42,7 @@ pub(crate) enum Need<'a> {
 
 /// The needs that give a handle for reading data. [`Need::Status`] is not among them.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum ReadNeed<'a> {
+pub enum ReadNeed<'a> {
     Keys(&'a str),
     Locks(&'a str),
     Changes(&'a Filter),

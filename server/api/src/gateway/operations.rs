@@ -4,23 +4,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::node::locks::ClaimRequest;
+use conclave_core::node::read::backup::Backup;
+use conclave_core::node::read::member_history::HistoryScope;
+use conclave_core::node::watch::{Watch, WatchRequest};
+use conclave_core::node::{
+    Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
+    WriteRequest,
+};
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberPlan;
+use conclave_state::{LeaseAccess, LeaseId, LockName, Op, Outcome, RequestId, SettledRequest};
 
 use super::handles::{
     Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusFilter, StatusView,
 };
 use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
-use crate::node::locks::ClaimRequest;
-use crate::node::read::backup::Backup;
-use crate::node::read::member_history::HistoryScope;
-use crate::node::watch::{Watch, WatchRequest};
-use crate::node::{
-    Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
-    WriteRequest,
-};
-use crate::state::{LeaseAccess, LeaseId, LockName, Op, Outcome, RequestId, SettledRequest};
 
 /// Pause between attempts to reach a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,7 +37,7 @@ impl Gateway {
     }
 
     /// Returns the handle for a read with these options.
-    pub(crate) async fn reader(
+    pub async fn reader(
         &self,
         need: ReadNeed<'_>,
         options: &ReadOptions,
@@ -73,7 +73,7 @@ impl Gateway {
         Ok(node.watch(request).await?)
     }
 
-    pub(crate) async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, GatewayError> {
+    pub async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, GatewayError> {
         let node = self
             .node_for_read(Need::Backup, &ReadOptions::level(level))
             .await?;
@@ -93,7 +93,7 @@ impl Gateway {
     /// Checks a write's permissions, adds the token name to its request id, its client label and its
     /// lease, and applies it.
     #[warn(clippy::wildcard_enum_match_arm)]
-    pub(crate) async fn write(
+    pub async fn write(
         &self,
         mut request: WriteRequest,
         revisions: Option<RevisionList>,
@@ -181,7 +181,7 @@ impl Gateway {
     }
 
     /// Requests a lock. `frame` has the request's id, client label and guard.
-    pub(crate) async fn acquire(
+    pub async fn acquire(
         &self,
         claim: ClaimRequest,
         mut frame: WriteRequest,
@@ -198,7 +198,7 @@ impl Gateway {
     }
 
     /// Returns the handle of a lock. Waits at most `limit` for a node that is starting.
-    pub(crate) async fn lock(
+    pub async fn lock(
         &self,
         lock: &LockName,
         limit: Option<Duration>,
@@ -241,7 +241,7 @@ impl Gateway {
     }
 
     /// Writes a snapshot on this node, and returns its log index.
-    pub(crate) async fn snapshot(&self) -> Result<u64, GatewayError> {
+    pub async fn snapshot(&self) -> Result<u64, GatewayError> {
         Ok(self.node(Need::Admin)?.snapshot().await?)
     }
 

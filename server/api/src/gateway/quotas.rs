@@ -1,9 +1,9 @@
 //! What both APIs and the metrics show of quotas. `apply` enforces them.
 
 use conclave_shared::api::quotas::QuotaInfo;
+use conclave_state::Quota;
 
 use super::Gateway;
-use crate::state::Quota;
 
 /// Stands for a prefix that the caller may not read. No quota below `conclave/` can be set.
 const HIDDEN_PREFIX: &str = "conclave/hidden";

@@ -5,10 +5,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use conclave_core::node::{Node, ServiceError};
 use tokio::sync::Notify;
 
 use super::{Gateway, Need};
-use crate::node::{Node, ServiceError};
 
 /// Whether requests wait for a starting node, instead of failing with `starting`.
 #[derive(Debug, Default)]
@@ -19,11 +19,11 @@ pub(super) struct RequestHold {
 
 impl Gateway {
     /// Holds requests until a node is attached.
-    pub(crate) fn hold_requests(&self) {
+    pub fn hold_requests(&self) {
         self.shared.hold.is_on.store(true, Ordering::SeqCst);
     }
 
-    pub(crate) fn release_requests(&self) {
+    pub fn release_requests(&self) {
         self.shared.hold.is_on.store(false, Ordering::SeqCst);
         self.shared.hold.ended.notify_waiters();
     }
@@ -41,7 +41,7 @@ impl Gateway {
     }
 
     /// Ends the streams of a suspended node, or wakes the streams that wait for it to serve again.
-    pub(crate) fn follow_suspension(&self) {
+    pub fn follow_suspension(&self) {
         if self.suspension().is_some() {
             self.end_streams();
         } else {
@@ -50,7 +50,7 @@ impl Gateway {
     }
 
     /// Returns why the node is suspended.
-    pub(crate) fn suspension(&self) -> Option<String> {
+    pub fn suspension(&self) -> Option<String> {
         self.shared.node.load().as_ref()?.suspension()
     }
 }

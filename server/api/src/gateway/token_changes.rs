@@ -3,24 +3,24 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_core::node::{Node, ReadOptions, ServiceError, WriteRequest};
+use conclave_security::security::{
+    TokenKey, TokenRecord, VerifiedToken, check_limits, chosen_name, client_name, record_key,
+    revocation_key, revocation_keys,
+};
 use conclave_shared::ReadLevel;
 use conclave_shared::api::access::{
     ADMIN_KEYS, Permission, RECORD_KEYS, REVOCATION_KEYS, RecordedClaims, SecurityMode, TokenClaims,
 };
 use conclave_shared::api::tokens::{CreateToken, TokenChanged, TokenKind, TokenList, TokenState};
-
-use super::token_list::{is_revoked, list_of};
-use super::{Gateway, GatewayError, Need};
-use crate::node::{Node, ReadOptions, ServiceError, WriteRequest};
-use crate::runtime::clock;
-use crate::security::{
-    TokenKey, TokenRecord, VerifiedToken, check_limits, chosen_name, client_name, record_key,
-    revocation_key, revocation_keys,
-};
-use crate::state::{
+use conclave_state::{
     Deletion, Effect, Key, KeyCondition, Lifetime, Op, Outcome, Put, Span, State, TxnCommand,
     TxnCondition, TxnOp,
 };
+
+use super::token_list::{is_revoked, list_of};
+use super::{Gateway, GatewayError, Need};
 
 /// The most recorded tokens of a cluster.
 const RECORDS: usize = 10_000;

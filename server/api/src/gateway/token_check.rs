@@ -3,14 +3,14 @@
 
 use std::sync::atomic::Ordering;
 
+use conclave_base::runtime::clock;
+use conclave_core::events::Filter;
+use conclave_core::node::ServiceError;
+use conclave_core::node::read::token_keys::TokenFacts;
+use conclave_security::security::{KnownRecord, RecordLink, TokenRecord, VerifiedToken};
 use conclave_shared::api::access::TokenClaims;
 
 use super::{Gateway, GatewayError, Need};
-use crate::events::Filter;
-use crate::node::ServiceError;
-use crate::node::read::token_keys::TokenFacts;
-use crate::runtime::clock;
-use crate::security::{KnownRecord, RecordLink, TokenRecord, VerifiedToken};
 
 /// How many questions about unknown records a node has open at its leader.
 pub(super) const RECORD_QUESTIONS: usize = 64;
@@ -194,11 +194,11 @@ fn follow_record(name: &str, link: &RecordLink, facts: &TokenFacts) -> Result<()
 mod tests {
     use std::sync::Arc;
 
+    use conclave_core::raft::ClusterId;
     use conclave_shared::api::access::Permission;
+    use conclave_state::{Expiry, Labels, Record, Stamps};
 
     use super::*;
-    use crate::raft::ClusterId;
-    use crate::state::{Expiry, Labels, Record, Stamps};
 
     fn token() -> VerifiedToken {
         VerifiedToken::recorded("jobs".to_owned(), "first".to_owned())

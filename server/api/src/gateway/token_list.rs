@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use conclave_base::runtime::clock;
+use conclave_core::node::{Node, ReadOptions};
+use conclave_security::security::{
+    AllowedName, TokenRecord, record_key, revocation_keys, token_records,
+};
 use conclave_shared::ReadLevel;
 use conclave_shared::api::access::Permission;
 use conclave_shared::api::login::LoginRule;
@@ -9,14 +14,11 @@ use conclave_shared::api::tokens::{
     ListedCertificate, NodeRules, OwnAccess, RecordedToken, SeenToken, TokenKind, TokenList,
     TokenState,
 };
+use conclave_state::State;
 use serde::{Deserialize, Serialize};
 
 use super::token_uses::{LastUse, UsedToken};
 use super::{Gateway, GatewayError, GatewayInner, Need};
-use crate::node::{Node, ReadOptions};
-use crate::runtime::clock;
-use crate::security::{AllowedName, TokenRecord, record_key, revocation_keys, token_records};
-use crate::state::State;
 
 /// Whom a node's flags admit without a token.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use conclave_security::security::VerifiedToken;
 use conclave_shared::api::access::Permission;
 use conclave_shared::api::tokens::TokenKind;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-
-use crate::security::VerifiedToken;
 
 /// The most uses that a node keeps. The oldest is dropped first.
 const USES: usize = 16_384;

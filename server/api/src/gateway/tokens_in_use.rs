@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use conclave_base::runtime::clock;
+use conclave_base::util::units::rough_duration;
+use conclave_security::security::{EXPIRY_WARNING_S, VerifiedToken, revocation_key};
 use conclave_shared::api::tokens::TokenKind;
 use parking_lot::Mutex;
 
 use super::Gateway;
-use crate::runtime::clock;
-use crate::security::{EXPIRY_WARNING_S, VerifiedToken, revocation_key};
-use crate::util::units::rough_duration;
 
 /// Maximum number of names. The least recently used name is dropped first.
 const NAMES: usize = 4_096;

@@ -2,8 +2,7 @@
 //! the two prefixes, each delete of such a batch becomes two steps, and their results are joined again.
 
 use conclave_shared::api::access::TOKEN_KEYS;
-
-use crate::state::{Batch, Outcome, Span, StepResult};
+use conclave_state::{Batch, Outcome, Span, StepResult};
 
 /// Splits the deletes of a batch if one of them is wide, and returns how often it did.
 pub(super) fn split(batch: &mut Batch) -> usize {

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
+use conclave_core::metrics::Route;
+use conclave_security::security::{NodeSecurity, TokenCache, mentions_token, securing_refusal};
 use conclave_shared::ErrorCode;
 use http::header::{AUTHORIZATION, HOST, LOCATION};
 use http::uri::Authority;
@@ -15,8 +17,6 @@ use parking_lot::Mutex;
 use crate::gateway::{Caller, GatewayError};
 use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
-use crate::metrics::Route;
-use crate::security::{NodeSecurity, TokenCache, mentions_token, securing_refusal};
 use crate::serving::{Edge, OpenClient};
 
 /// How often an open connection checks that its token is still valid.

@@ -1,11 +1,11 @@
 //! The rows of the route table for tokens and log-in.
 
+use conclave_core::metrics::Route::Other;
 use conclave_shared::ErrorScope::{Login, Read, RecordedToken, Token, Write};
 use conclave_shared::api::{login, tokens};
 
 use super::api;
 use super::routing::{Needs, RouteRow, delete, get, json, post, put};
-use crate::metrics::Route::Other;
 
 pub(super) fn token_routes() -> Vec<RouteRow> {
     vec![

@@ -30,7 +30,7 @@ use super::headers::names_tag;
 use crate::serving::Edge;
 
 /// Identifies the embedded dashboard build: a digest of its files.
-pub(crate) const UI_BUILD: &str = EMBEDDED.build;
+pub const UI_BUILD: &str = EMBEDDED.build;
 
 const PREFIX: &str = "/ui/";
 const PAGE: &str = "index.html";
@@ -72,7 +72,7 @@ struct Asset {
     clippy::needless_pass_by_value,
     reason = "axum passes extractors by value"
 )]
-pub(crate) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> Ready<Response> {
+pub(super) fn serve(State(edge): State<Edge>, uri: Uri, headers: HeaderMap) -> Ready<Response> {
     let members = edge
         .status()
         .map(|status| status.members)
@@ -440,7 +440,7 @@ mod tests {
     async fn the_routes_answer_head_with_the_length_and_without_the_body() {
         let request = http::Request::head("/ui/").body(Body::empty()).unwrap();
         let edge = Edge::new(crate::serving::HttpOptions::default(), "localhost:11000");
-        let answer = tower::ServiceExt::oneshot(crate::http::service(edge), request)
+        let answer = tower::ServiceExt::oneshot(crate::http::service::service(edge), request)
             .await
             .unwrap()
             .map(Body::new);

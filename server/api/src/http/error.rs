@@ -7,17 +7,17 @@ use std::borrow::Cow;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use conclave_core::metrics::ACCESS_REFUSALS;
+use conclave_core::node::{AnswerMeta, ServiceError};
 use conclave_shared::api::cause::Cause;
 use conclave_shared::{Applied, Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
+use conclave_state::{Quota, RequestId};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 
 use super::headers::{self, NO_STORE};
 use crate::gateway::GatewayError;
-use crate::metrics::ACCESS_REFUSALS;
-use crate::node::{AnswerMeta, ServiceError};
 use crate::serving::RequestRefusal;
-use crate::state::{Quota, RequestId};
 
 /// Default retry delay.
 const RETRY_AFTER_MS: u64 = 1_000;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use conclave_core::node::read::listing::Cursor;
 use conclave_shared::Problem;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use http_body_util::BodyExt as _;
@@ -13,8 +14,7 @@ use tower::ServiceExt as _;
 
 use super::request::params::{Params, decode_path};
 use super::request::{conditions, extract, form, json};
-use super::{RequestService, service};
-use crate::node::read::listing::Cursor;
+use super::service::{RequestService, service};
 use crate::serving::{Edge, HttpOptions};
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the
@@ -161,6 +161,6 @@ pub(super) fn parse(text: &str, headers: &HeaderMap, body: &Bytes) {
 mod tests {
     #[test]
     fn no_http_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("http", super::http);
+        conclave_test_support::fuzzing::assert_survives("http", super::http);
     }
 }

@@ -5,11 +5,10 @@
 use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
+use conclave_core::node::{AnswerMeta, Timing};
 use conclave_shared::ReadLevel;
+use conclave_state::{RequestId, Stamps};
 use http::header::{CACHE_CONTROL, HeaderMap, HeaderName, HeaderValue};
-
-use crate::node::{AnswerMeta, Timing};
-use crate::state::{RequestId, Stamps};
 
 pub(crate) const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 pub(crate) const LEADER: HeaderName = HeaderName::from_static("conclave-leader");

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use axum::extract::State;
 use axum::response::Response;
+use conclave_core::metrics::{CONTENT_TYPE, old_text};
 use http::header::{ACCEPT, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 
@@ -12,7 +13,6 @@ use super::render;
 use super::request::extract::read_level;
 use super::request::params::Params;
 use crate::gateway::{HealthCheck, Need};
-use crate::metrics::{CONTENT_TYPE, old_text};
 use crate::serving::Edge;
 
 /// Returns 200 whenever the process can respond, even during startup or without a quorum.

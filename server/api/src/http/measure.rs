@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_core::metrics::{Level, Method, Metrics, RequestLabels, Route, Status};
 use http::{Request, Response};
 
 use super::headers;
 use super::routes::ROUTER;
-use crate::metrics::{Level, Method, Metrics, RequestLabels, Route, Status};
-use crate::runtime::clock;
 
 /// Times a request in progress.
 #[derive(Debug, Clone, Copy)]

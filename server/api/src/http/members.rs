@@ -1,10 +1,10 @@
 //! Validates join requests, for the native and the compatibility APIs.
 
+use conclave_core::node::{JoinOutcome, JoinRequest};
 use conclave_shared::api::cluster::JoinResult;
 use conclave_shared::limits;
 
 use super::error::Failure;
-use crate::node::{JoinOutcome, JoinRequest};
 
 pub(crate) fn join_result(
     JoinOutcome {

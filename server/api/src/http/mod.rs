@@ -37,6 +37,5 @@ mod random_input;
 mod tests;
 
 pub use connection::serve;
-pub(crate) use dashboard::UI_BUILD;
-pub(crate) use render::envelope;
-pub use service::{RequestService, service};
+pub use dashboard::UI_BUILD;
+pub use render::envelope;

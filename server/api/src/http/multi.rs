@@ -1,6 +1,7 @@
 //! Shared by the APIs for multi-master keys: access to the store, and response headers.
 
 use conclave_shared::ErrorCode;
+use conclave_state::TextKey;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 
@@ -14,7 +15,6 @@ use crate::multi::{
     self, ChangeId, Content, Error, MultiOutcome, MultiState, MultiWrite, Sibling, distinct,
 };
 use crate::serving::Edge;
-use crate::state::TextKey;
 
 /// The hint for features that multi-master keys do not support.
 const ELSEWHERE: &str =
@@ -66,7 +66,7 @@ pub(crate) fn finish_read(params: Params<'_>) -> Result<(), Failure> {
 
 /// Checks the permission to read `prefix`, and returns this node's copy of all multi-master keys.
 /// The result is not filtered, so the handler must read only keys that start with `prefix`.
-pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
+pub(super) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
     Ok(edge.multi_state(prefix).await?)
 }
 

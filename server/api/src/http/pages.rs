@@ -2,10 +2,10 @@
 
 use axum::response::Response;
 use bytes::Bytes;
+use conclave_base::runtime;
 use http::response::Parts;
 
 use super::error::Failure;
-use crate::runtime;
 use crate::serving::{BudgetShare, PageTurn};
 
 impl BudgetShare {

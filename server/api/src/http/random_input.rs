@@ -4,7 +4,7 @@
 
 use axum::body::Body;
 use bytes::Bytes;
-use conclave_random::Random;
+use conclave_test_support::Random;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 
 use super::fuzzing::{answer, parse, starting};

@@ -8,7 +8,9 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use conclave_core::node::{Answer, AnswerMeta, ServiceError};
 use conclave_shared::{Envelope, ErrorCode, LockHolder, LockProblem, limits};
+use conclave_state::{HolderInfo, Key, Outcome, Record, Rejection, SessionId, Stamps};
 use http::header::{
     CONTENT_SECURITY_POLICY, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS,
 };
@@ -19,8 +21,6 @@ use super::error::Failure;
 use super::headers;
 use super::request::conditions;
 use crate::gateway::quota_refusal;
-use crate::node::{Answer, AnswerMeta, ServiceError};
-use crate::state::{HolderInfo, Key, Outcome, Record, Rejection, SessionId, Stamps};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 pub(crate) const PLAIN: &str = "text/plain";
@@ -68,7 +68,7 @@ pub(crate) fn envelope_ref<'a>(
 }
 
 /// As `envelope_ref`, but owns its strings and always includes the value.
-pub(crate) fn envelope(key: &Key, record: &Record, now_ms: u64) -> Envelope {
+pub fn envelope(key: &Key, record: &Record, now_ms: u64) -> Envelope {
     let shown = envelope_ref(key, record, ListDetail::Values, now_ms);
     Envelope {
         key: shown.key.into_owned(),
@@ -430,10 +430,10 @@ fn is_inert(content_type: &str) -> bool {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use conclave_core::node::Timing;
     use conclave_shared::ReadLevel;
 
     use super::*;
-    use crate::node::Timing;
 
     pub(crate) fn meta() -> AnswerMeta {
         AnswerMeta {
@@ -453,13 +453,13 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn record(value: &[u8], content_type: &str) -> Record {
-        let labels = crate::state::Labels::with_author(content_type, "node1", Some("ada"));
+        let labels = conclave_state::Labels::with_author(content_type, "node1", Some("ada"));
         let stamps = Stamps {
             create_revision: 5,
             mod_revision: 7,
             version: 2,
         };
-        Record::new(value.into(), labels, stamps, crate::state::Expiry::Never).written_at(9)
+        Record::new(value.into(), labels, stamps, conclave_state::Expiry::Never).written_at(9)
     }
 
     #[test]

@@ -5,6 +5,9 @@
 
 use std::sync::LazyLock;
 
+use conclave_core::metrics::Route::{
+    Cluster, Dashboard, Events, Keys, Leases, Locks, Other, Probes, Requests, Txn,
+};
 use conclave_shared::ErrorScope::{
     Backup, Counter, History, Key, Lease, Listing, Lock, Members, Multi, Quota, Read, Snapshot,
     Stream, Transaction, Write,
@@ -21,9 +24,6 @@ use super::routing::{
     Media, Needs, RouteRow, Router, delete, get, json, options, parameters as p, post, put,
 };
 use super::{api, dashboard, health, index, render};
-use crate::metrics::Route::{
-    Cluster, Dashboard, Events, Keys, Leases, Locks, Other, Probes, Requests, Txn,
-};
 
 const TEXT: Media = Media::Other(render::PLAIN);
 const FILE: Media = Media::Other(render::BINARY);

@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
+use conclave_core::metrics::Metrics;
 use futures::TryFutureExt as _;
 use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Uri};
@@ -21,7 +22,6 @@ use super::error::{AccessRefused, Failure, LeaderLocation};
 use super::request_log;
 use super::routes::ROUTER;
 use super::routing::{ResponseFuture, at_once};
-use crate::metrics::Metrics;
 use crate::serving::{AuditEntry, Edge, browser};
 
 /// Maximum length of a redirect's `Location` header.
@@ -31,18 +31,19 @@ const NEVER_HELD: [&str; 2] = ["/livez", "/api/cluster/here"];
 
 /// Answers requests; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct HttpService {
+pub(crate) struct HttpService {
     edge: Edge,
     /// `None` on an open node.
     client: Option<Arc<SecuredClient>>,
 }
 
 /// The request service, wrapped in the panic handler.
-pub type RequestService = CatchPanic<HttpService, fn(Box<dyn Any + Send>) -> Response>;
+pub(crate) type RequestService = CatchPanic<HttpService, fn(Box<dyn Any + Send>) -> Response>;
 
 /// Returns the HTTP service of an open node (one without TLS and tokens).
 #[must_use]
-pub fn service(edge: Edge) -> RequestService {
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn service(edge: Edge) -> RequestService {
     service_for(edge, None)
 }
 

@@ -9,7 +9,11 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use conclave_base::runtime;
+use conclave_core::events::{Rendering, RingEntry, Selection};
+use conclave_core::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use conclave_shared::api::events::Lagged;
+use conclave_state::{Change, ChangeSet};
 use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
@@ -21,11 +25,7 @@ use super::json_text;
 use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
-use crate::events::{Rendering, RingEntry, Selection};
-use crate::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
-use crate::runtime;
 use crate::serving::{BudgetShare, Edge, RequestBudget};
-use crate::state::{Change, ChangeSet};
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const ACCEL: HeaderName = HeaderName::from_static("x-accel-buffering");
@@ -120,7 +120,7 @@ pub(crate) trait EventFormat: Send + Sync + 'static {
 ///
 /// # Errors
 ///
-/// As [`Node::watch`](crate::node::Node::watch), and `Starting` with [`WaitPolicy::Short`].
+/// As [`Node::watch`](conclave_core::node::Node::watch), and `Starting` with [`WaitPolicy::Short`].
 pub(crate) async fn open(
     edge: Edge,
     patience: WaitPolicy,

@@ -13,7 +13,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use super::{serve, service};
+use super::serve;
+use super::service::service;
 use crate::serving::{Edge, HttpOptions, Threads};
 
 struct TestReply {
@@ -62,7 +63,7 @@ async fn ask(method: &str, target: &str, headers: &[(&str, &str)], body: &str) -
 #[tokio::test]
 async fn a_healing_node_gives_the_cause_beside_the_text() {
     let edge = edge();
-    edge.set_starting(crate::node::Reason::healing());
+    edge.set_starting(conclave_core::node::Reason::healing());
     let request = Request::get("/api/status").body(Body::empty()).unwrap();
     let problem: Problem = serde_json::from_slice(&send(&edge, request).await.body).unwrap();
     assert_eq!(problem.code, ErrorCode::Starting);
@@ -141,7 +142,10 @@ async fn the_process_has_metrics_before_the_node_is_up() {
     let request = Request::get("/metrics").body(Body::empty()).unwrap();
     let answer = send(&edge(), request).await;
     assert_eq!(answer.status, 200);
-    assert_eq!(answer.headers["content-type"], crate::metrics::CONTENT_TYPE);
+    assert_eq!(
+        answer.headers["content-type"],
+        conclave_core::metrics::CONTENT_TYPE
+    );
     let text = String::from_utf8(answer.body).unwrap();
     assert!(text.contains("\nprocess_resident_memory_bytes "), "{text}");
     assert!(!text.contains("\nconclave_raft_term "), "{text}");

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use conclave_base::runtime::clock;
 use conclave_shared::ErrorCode;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use http::HeaderMap;
@@ -18,7 +19,6 @@ use tokio::time::Instant;
 
 use super::error::Failure;
 use super::sse;
-use crate::runtime::clock;
 use crate::serving::Edge;
 
 const EVENT_STREAM: &str = "text/event-stream";

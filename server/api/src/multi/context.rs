@@ -11,7 +11,7 @@ const NONE: &str = "none";
 
 /// Encodes the context for the given values of a key.
 #[must_use]
-pub fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
+pub(crate) fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
     let mut names: Vec<_> = names.into_iter().collect();
     if names.is_empty() {
         return NONE.to_owned();
@@ -28,7 +28,7 @@ pub fn context(key: &str, names: impl IntoIterator<Item = ChangeId>) -> String {
 
 /// Parses a context; `None` if it is corrupt or belongs to another key.
 #[must_use]
-pub fn parse(key: &str, text: &str) -> Option<Vec<ChangeId>> {
+pub(crate) fn parse(key: &str, text: &str) -> Option<Vec<ChangeId>> {
     if text == NONE {
         return Some(Vec::new());
     }

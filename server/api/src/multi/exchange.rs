@@ -13,11 +13,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_state::TextKey;
 use serde::{Deserialize, Serialize};
 
 use super::recent::MultiView;
 use super::state::{ChangeId, MultiChange, MultiState, Sibling, StateCopy};
-use crate::state::TextKey;
 
 /// Frame size limit, bytes; a single change may exceed it.
 const FRAME_BYTES: usize = 256 << 10;
@@ -265,12 +265,12 @@ impl StateCopy {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use conclave_base::runtime::clock;
+    use conclave_state::shared;
 
     use super::*;
     use crate::multi::recent::ViewWriter;
     use crate::multi::state::{Content, MultiWrite};
-    use crate::runtime::clock;
-    use crate::state::shared;
 
     /// Returns the first batch for an empty receiver after 2,000 writes through `runs` nodes in turn.
     fn first_batch(runs: u64, keys: u64) -> NextBatch {

@@ -13,12 +13,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use conclave_base::platform::files::{self, FileExt as _};
+use conclave_core::storage::{copy_with_holes, cut_marker, torn_tail};
+
 use super::recent::ViewWriter;
 use super::record::{Decoded, damaged, decode, encode, named};
 use super::state::{MultiChange, MultiState};
 use super::state_file;
-use crate::platform::files::{self, FileExt as _};
-use crate::storage::{copy_with_holes, cut_marker, torn_tail};
 
 /// Name of the folder in a data directory.
 pub const FOLDER: &str = "multi";
@@ -354,11 +355,11 @@ fn cut_end(path: &Path, kept: &[u8]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use conclave_state::{TextKey, shared};
     use tempfile::TempDir;
 
     use super::*;
     use crate::multi::state::{ChangeId, Content, MultiWrite};
-    use crate::state::{TextKey, shared};
 
     /// Writes `values` values, one per record, and returns the resulting state.
     fn fill(directory: &Path, run: u64, values: u64) -> (Files, ViewWriter) {

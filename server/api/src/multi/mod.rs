@@ -25,22 +25,22 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use conclave_base::runtime::{self, clock};
+use conclave_core::metrics::Metrics;
+use conclave_core::raft::timeouts::STOP_MULTI;
+use conclave_core::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::multi::MultiSummary;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::metrics::Metrics;
-use crate::raft::timeouts::STOP_MULTI;
-use crate::runtime::{self, clock};
-use crate::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
-
-pub use context::{context, parse};
+pub(crate) use context::{context, parse};
 pub use files::{FOLDER, copy_folder, restore_folder};
-pub use recent::MultiView;
-pub use reports::{PeerContact, SyncStatus};
-pub use state::{ChangeId, Content, MultiState, MultiWrite, Sibling, VALUES, distinct};
+pub(crate) use recent::MultiView;
+pub(crate) use reports::{PeerContact, SyncStatus};
+pub use state::MultiState;
+pub(crate) use state::{ChangeId, Content, MultiWrite, Sibling, VALUES, distinct};
 
 use reports::Reports;
 use state::{MultiChange, StateCopy, WriteRefusal};
@@ -97,7 +97,7 @@ pub struct MultiOutcome {
     /// The id of the new change.
     pub name: ChangeId,
     /// Whether the key existed on this node before the write.
-    pub had_value: bool,
+    pub(crate) had_value: bool,
     /// Number of distinct values that the key now has.
     pub values: usize,
 }
@@ -307,7 +307,7 @@ impl Multi {
 
     /// Estimates the memory of the changes that members have and this node lacks, in bytes.
     #[must_use]
-    pub fn missing_bytes(&self) -> u64 {
+    pub(crate) fn missing_bytes(&self) -> u64 {
         let missing = self.sync_status().missing;
         let state = (missing > 0)
             .then(|| self.view().ok())
@@ -319,13 +319,13 @@ impl Multi {
 
     /// Returns this node's replication status.
     #[must_use]
-    pub fn sync_status(&self) -> SyncStatus {
+    pub(crate) fn sync_status(&self) -> SyncStatus {
         **self.0.sync_status.load()
     }
 
     /// Returns the figures that the node's status shows.
     #[must_use]
-    pub fn summary(&self) -> MultiSummary {
+    pub(crate) fn summary(&self) -> MultiSummary {
         let (found, sync_status) = (self.state_now(), self.sync_status());
         let state = match &found {
             Ok(_) => "open",
@@ -357,7 +357,7 @@ impl Multi {
 
     /// Returns the last contact with each other member.
     #[must_use]
-    pub fn contacts(&self) -> Vec<PeerContact> {
+    pub(crate) fn contacts(&self) -> Vec<PeerContact> {
         self.0.reports.lock().contacts(clock::now())
     }
 }

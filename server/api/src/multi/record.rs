@@ -8,10 +8,9 @@
 use std::io::{self, Read};
 use std::path::Path;
 
+use conclave_base::util::encoding;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::util::encoding;
 
 const FORMAT: u8 = 1;
 const HEADER: usize = 12;

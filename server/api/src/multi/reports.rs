@@ -45,7 +45,7 @@ pub(super) struct Reports {
 
 /// This node's replication status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct SyncStatus {
+pub(crate) struct SyncStatus {
     /// Number of members with which this node was recently up to date.
     pub covered: usize,
     /// Number of other members.
@@ -60,7 +60,7 @@ pub struct SyncStatus {
 
 /// The last contact with a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerContact {
+pub(crate) struct PeerContact {
     pub node: String,
     /// Time since the member's last report; `None` if it has sent none.
     pub age: Option<Duration>,
@@ -199,11 +199,11 @@ impl Reports {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use conclave_base::runtime::clock;
+    use conclave_state::{TextKey, shared};
 
     use super::*;
     use crate::multi::state::{ChangeId, Content, MultiWrite};
-    use crate::runtime::clock;
-    use crate::state::{TextKey, shared};
 
     fn state(run: u64, changes: u64) -> MultiState {
         let mut state = MultiState::default();

@@ -1,5 +1,5 @@
 //! The multi-master keys as a function of the changes that a node has received. Pure, like
-//! [`crate::state`].
+//! [`conclave_state`].
 //!
 //! ```text
 //! seen    run → n      changes 1 to n of that run are applied (see `ChangeId`)
@@ -15,15 +15,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_state::{ContentType, TextKey, decode_shared, footprint};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::state::{ContentType, TextKey, decode_shared, footprint};
-
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
-pub const VALUES: usize = 16;
+pub(crate) const VALUES: usize = 16;
 
 /// The unique id of a change. A *run* is the sequence of changes that one node makes between two
 /// restarts; each run has a random id.
@@ -36,7 +35,7 @@ pub struct ChangeId {
 
 /// A value and its content type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub(crate) struct Content {
     pub bytes: Bytes,
     #[serde(deserialize_with = "decode_shared")]
     pub content_type: ContentType,
@@ -47,7 +46,7 @@ pub struct Content {
 pub struct Sibling {
     /// The id of the change that wrote this value.
     pub name: ChangeId,
-    pub content: Content,
+    pub(crate) content: Content,
     /// Unix time in milliseconds on the node that accepted the write. Raised if necessary, to be
     /// later than the key's other values on that node.
     pub written_ms: u64,
@@ -59,9 +58,9 @@ pub struct MultiChange {
     pub name: ChangeId,
     pub key: TextKey,
     /// The values that this change replaces.
-    pub replaces: Vec<ChangeId>,
+    pub(crate) replaces: Vec<ChangeId>,
     /// `None`: a delete.
-    pub content: Option<Content>,
+    pub(crate) content: Option<Content>,
     pub written_ms: u64,
 }
 
@@ -82,14 +81,14 @@ impl MultiChange {
 pub struct MultiWrite {
     pub key: TextKey,
     /// The values to replace; `None` replaces all values that the key has on this node.
-    pub context: Option<Vec<ChangeId>>,
+    pub(crate) context: Option<Vec<ChangeId>>,
     /// `None`: a delete.
-    pub content: Option<Content>,
+    pub(crate) content: Option<Content>,
 }
 
 /// Why a write was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WriteRefusal {
+pub(crate) enum WriteRefusal {
     /// There is nothing to delete.
     NotFound,
     /// The write would leave the key with this many values, which exceeds the limit.
@@ -142,7 +141,7 @@ impl MultiState {
     }
 
     /// Returns each run's id with the sequence number of its last applied change.
-    pub fn seen(&self) -> impl Iterator<Item = (u64, u64)> {
+    pub(crate) fn seen(&self) -> impl Iterator<Item = (u64, u64)> {
         self.seen.iter().map(|(run, n)| (*run, *n))
     }
 
@@ -159,7 +158,7 @@ impl MultiState {
 
     /// Returns whether everything that a member has seen is in this state.
     #[must_use]
-    pub fn covers(&self, seen: &BTreeMap<u64, u64>) -> bool {
+    pub(crate) fn covers(&self, seen: &BTreeMap<u64, u64>) -> bool {
         seen.iter().all(|(run, n)| self.last(*run) >= *n)
     }
 
@@ -202,7 +201,7 @@ impl MultiState {
 
     /// Returns true if a write would increase the [footprint](Self::footprint).
     #[must_use]
-    pub fn grows_by(&self, write: &MultiWrite) -> bool {
+    pub(crate) fn grows_by(&self, write: &MultiWrite) -> bool {
         let is_replaced = |value: &&Sibling| {
             write
                 .context
@@ -218,14 +217,14 @@ impl MultiState {
 
     /// Returns how many keys have several values.
     #[must_use]
-    pub const fn conflicts(&self) -> u64 {
+    pub(crate) const fn conflicts(&self) -> u64 {
         self.conflicts
     }
 
     /// Returns a digest of the change ids of all values. Nodes with the same values have equal
     /// digests.
     #[must_use]
-    pub const fn hash(&self) -> u64 {
+    pub(crate) const fn hash(&self) -> u64 {
         self.hash
     }
 
@@ -234,7 +233,7 @@ impl MultiState {
     /// # Errors
     ///
     /// See [`WriteRefusal`]. The state is unchanged, and the id `name` stays unused.
-    pub fn change(
+    pub(crate) fn change(
         &self,
         name: ChangeId,
         write: MultiWrite,
@@ -347,7 +346,7 @@ impl MultiState {
 
     /// Returns a copy without values; [`Self::range`] supplies those.
     #[must_use]
-    pub fn frame(&self) -> StateCopy {
+    pub(crate) fn frame(&self) -> StateCopy {
         StateCopy {
             seen: self.seen().collect(),
             early: self.early.iter().copied().collect(),
@@ -400,7 +399,7 @@ fn footprint_of<'a>(key: &TextKey, values: impl Iterator<Item = &'a Sibling>) ->
 }
 
 /// Returns the values, skipping later ones with equal content.
-pub fn distinct(values: &[Sibling]) -> impl Iterator<Item = &Sibling> {
+pub(crate) fn distinct(values: &[Sibling]) -> impl Iterator<Item = &Sibling> {
     let is_first = |at: usize| {
         !values[..at]
             .iter()
@@ -415,8 +414,9 @@ pub fn distinct(values: &[Sibling]) -> impl Iterator<Item = &Sibling> {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::shared;
+
     use super::*;
-    use crate::state::shared;
 
     fn put(
         state: &mut MultiState,

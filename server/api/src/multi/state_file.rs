@@ -7,12 +7,12 @@ use std::iter;
 use std::ops::Bound;
 use std::path::Path;
 
+use conclave_base::util::bulk_sync::BulkWriter;
+use conclave_state::{TextKey, footprint};
 use serde::{Deserialize, Serialize};
 
 use super::record::{self, damaged, encode, named};
 use super::state::{ChangeId, MultiState, Sibling, StateCopy};
-use crate::state::{TextKey, footprint};
-use crate::util::bulk_sync::BulkWriter;
 
 /// Approximate size of one record.
 const PART_BYTES: usize = 1 << 20;
@@ -70,7 +70,7 @@ fn values_after(state: &MultiState, after: Option<&TextKey>) -> Vec<(TextKey, Si
 /// # Errors
 ///
 /// The disk fails or is full.
-pub fn write(file: &File, state: &MultiState) -> io::Result<u64> {
+pub(crate) fn write(file: &File, state: &MultiState) -> io::Result<u64> {
     let mut bytes = 0;
     let mut out = BulkWriter {
         file,

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use conclave_random::{Random, by_tier, rounds};
+use conclave_base::runtime::clock;
+use conclave_state::{TextKey, shared};
+use conclave_test_support::{Random, by_tier, rounds};
 
 use super::exchange::{Frames, NextBatch, Outbox, SyncMessage};
 use super::recent::ViewWriter;
 use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy};
-use crate::runtime::clock;
-use crate::state::{TextKey, shared};
 
 const SCHEDULES: u64 = 2_000;
 /// Number of schedules in the full tier.

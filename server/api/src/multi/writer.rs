@@ -9,6 +9,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
+use conclave_core::storage::Reservation;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -16,8 +18,6 @@ use super::files::{Files, StateFile, is_disk_full};
 use super::recent::ViewWriter;
 use super::state::{MultiChange, MultiWrite, StateCopy, distinct};
 use super::{Error, Multi, MultiOutcome, MultiShared};
-use crate::runtime::{self, clock};
-use crate::storage::Reservation;
 
 /// Maximum number of jobs in one group.
 const GROUP: usize = 4_096;

@@ -10,6 +10,10 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
+use conclave_core::metrics::ACCESS_REFUSALS;
+use conclave_security::login::{Entitlement, LoginError};
 use conclave_shared::ErrorCode;
 use conclave_shared::api::login::LoginGrant;
 use http::{HeaderName, Method, Request};
@@ -17,11 +21,7 @@ use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use crate::gateway::{Caller, GatewayError};
-use crate::login::{Entitlement, LoginError};
-use crate::metrics::ACCESS_REFUSALS;
-use crate::runtime::clock;
 use crate::serving::Edge;
-use crate::util::text::escape_controls;
 
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 /// Minimum time between two log lines for the same refusal.

@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use conclave_core::metrics::{Metrics, ServingFigures};
 use conclave_shared::ReadLevel;
 use http::Request;
 use tokio::sync::Semaphore;
@@ -12,7 +13,6 @@ use super::budget::RequestBudget;
 use super::open_clients::OpenClientLog;
 use super::options::HttpOptions;
 use crate::gateway::{Caller, Gateway};
-use crate::metrics::{Metrics, ServingFigures};
 
 /// Shared by all handlers; cheap to clone.
 #[derive(Debug, Clone)]
@@ -102,7 +102,7 @@ impl Edge {
         }
     }
 
-    pub(crate) fn options(&self) -> &HttpOptions {
+    pub fn options(&self) -> &HttpOptions {
         &self.shared.options
     }
 

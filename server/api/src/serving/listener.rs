@@ -140,7 +140,7 @@ impl Warnings {
 }
 
 pub(crate) fn is_due(last: &mut Option<Instant>) -> bool {
-    let now = crate::runtime::clock::now();
+    let now = conclave_base::runtime::clock::now();
     let due = last.is_none_or(|last| now.duration_since(last) >= WARN_EVERY);
     if due {
         *last = Some(now);

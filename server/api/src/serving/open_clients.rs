@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_core::metrics::Metrics;
 use http::HeaderMap;
 use http::header::USER_AGENT;
 use parking_lot::Mutex;
 
 use super::Edge;
-use crate::metrics::Metrics;
-use crate::runtime::clock;
 
 /// Each address is logged once in this period.
 const PERIOD: Duration = Duration::from_secs(3_600);

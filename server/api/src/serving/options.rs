@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_security::security::{NodeSecurity, OpenTo};
+
 use super::HostCheck;
-use crate::security::{NodeSecurity, OpenTo};
 
 /// Limits of the listener and its connections.
 #[derive(Debug, Clone)]

@@ -5,12 +5,12 @@
 
 use std::net::IpAddr;
 
+use conclave_base::runtime::clock;
+use conclave_security::security::{OpenTo, public_refusal};
 use conclave_shared::ErrorCode;
 use http::HeaderMap;
 
 use super::{Edge, RequestRefusal};
-use crate::runtime::clock;
-use crate::security::{OpenTo, public_refusal};
 
 impl Edge {
     /// Returns the address because of which a request from `peer` is not admitted without

@@ -3,9 +3,9 @@
 use conclave_shared::ErrorCode;
 
 #[derive(Debug)]
-pub(crate) struct RequestRefusal {
-    pub(crate) code: ErrorCode,
-    pub(crate) detail: String,
+pub struct RequestRefusal {
+    pub code: ErrorCode,
+    pub detail: String,
 }
 
 impl RequestRefusal {

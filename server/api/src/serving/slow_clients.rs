@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_core::metrics::SlowClient;
+
 use super::{Edge, RequestBudget, account, is_due};
-use crate::metrics::SlowClient;
-use crate::runtime::clock;
 
 /// While others wait for memory, a transfer must move one step in each of the times below. A step
 /// is a part of its share, so no share stays much longer than the others wait.

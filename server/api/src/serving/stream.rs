@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use conclave_core::metrics::SlowClient;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
 use super::{Edge, TransferPace};
-use crate::metrics::SlowClient;
 
 /// Discarding unread input ends after a pause of this length, and at the latest after `LINGER`.
 const LINGER_PAUSE: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ pub(crate) trait Socket {
 
 impl Socket for TcpStream {
     fn limit_unacknowledged(&self, limit: Duration) -> io::Result<()> {
-        crate::platform::limit_unacknowledged(self, limit)
+        conclave_base::platform::limit_unacknowledged(self, limit)
     }
 }
 
@@ -124,7 +124,7 @@ impl<S> ClientStream<S> {
             return done;
         }
         let (now, timeout) = (
-            || Instant::from_std(crate::runtime::clock::now()),
+            || Instant::from_std(conclave_base::runtime::clock::now()),
             self.edge.options().write_idle_timeout,
         );
         let until = *self.waits_until.get_or_insert_with(|| now() + timeout);
@@ -170,7 +170,7 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() && *thrown < LINGER_BYTES => {
                     *thrown += buffer.filled().len();
-                    *last_input = Instant::from_std(crate::runtime::clock::now());
+                    *last_input = Instant::from_std(conclave_base::runtime::clock::now());
                 }
                 Poll::Ready(_) => break,
                 // There is no unread input, so closing causes no reset.
@@ -248,7 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
         if matches!(self.ending, CloseState::NotYet) {
             let done = Pin::new(&mut self.stream).poll_shutdown(cx);
             ready!(self.progressed(cx, done))?;
-            let now = Instant::from_std(crate::runtime::clock::now());
+            let now = Instant::from_std(conclave_base::runtime::clock::now());
             self.ending = CloseState::Lingering {
                 thrown: 0,
                 last_input: now,

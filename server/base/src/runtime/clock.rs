@@ -1,5 +1,5 @@
 //! The only module that reads a clock. The state machine takes its time from the log instead
-//! (invariant 1 in `docs/architecture.md`).
+//! (invariant 1 of `conclave_state`).
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -32,7 +32,7 @@ const SIMULATED_WALL_MS: u64 = 1_800_000_000_000;
 #[expect(clippy::disallowed_methods, reason = "the one reader of the clock")]
 #[must_use]
 pub fn wall_ms() -> u64 {
-    if cfg!(feature = "simulation") {
+    if super::IS_SIMULATED {
         return SIMULATED_WALL_MS;
     }
     let since = SystemTime::now()

@@ -23,6 +23,9 @@ pub use aligned::sleep_aligned;
 pub use background::BackgroundTurn;
 pub use replies::{ReplySlot, reply_to_all};
 
+/// Whether clocks are virtual and random numbers seeded. The program does not compile if they are.
+pub const IS_SIMULATED: bool = cfg!(feature = "simulation");
+
 /// The runtime type for openraft.
 #[cfg(not(feature = "simulation"))]
 pub type Runtime = openraft_rt_tokio::TokioRuntime;
@@ -128,7 +131,7 @@ pub async fn timeout_growing<T>(
 pub async fn blocking<T: Send + 'static>(
     function: impl FnOnce() -> T + Send + 'static,
 ) -> std::io::Result<T> {
-    if cfg!(feature = "simulation") {
+    if IS_SIMULATED {
         return Ok(function());
     }
     let erased: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send> = Box::new(|| Box::new(function()));

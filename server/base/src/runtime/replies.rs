@@ -19,9 +19,7 @@ impl<T> ReplySlot<T> {
     #[must_use]
     pub fn new() -> (Self, oneshot::Receiver<T>) {
         let (sender, receiver) = oneshot::channel();
-        let runtime = Handle::try_current()
-            .ok()
-            .filter(|_| !cfg!(feature = "simulation"));
+        let runtime = Handle::try_current().ok().filter(|_| !super::IS_SIMULATED);
         (Self { sender, runtime }, receiver)
     }
 }

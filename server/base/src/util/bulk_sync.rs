@@ -5,13 +5,13 @@ use std::io::{self, Write};
 
 use crate::platform::files;
 
-pub(crate) const SYNC_STEP_BYTES: u64 = 4 << 20;
+pub const SYNC_STEP_BYTES: u64 = 4 << 20;
 
 /// Appends to a file, and syncs it whenever its length reaches a multiple of the step. The last sync is
 /// left to the caller.
-pub(crate) struct BulkWriter<'a> {
-    pub(crate) file: &'a File,
-    pub(crate) length: &'a mut u64,
+pub struct BulkWriter<'a> {
+    pub file: &'a File,
+    pub length: &'a mut u64,
 }
 
 impl Write for BulkWriter<'_> {

@@ -13,7 +13,7 @@ use serde::Serialize;
 /// # Errors
 ///
 /// Serialisation failed, which is a bug. The buffer may end with a partial encoding.
-pub(crate) fn append<T: Serialize>(value: &T, buffer: &mut impl BufMut) -> io::Result<()> {
+pub fn append<T: Serialize>(value: &T, buffer: &mut impl BufMut) -> io::Result<()> {
     postcard::serialize_with_flavor(value, AppendBuffer(buffer)).map_err(io::Error::other)
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 const FILE: &str = "trimmed";
 
 /// Overwrites the file in place, without a sync. The number is written twice, so that damage shows.
-pub(crate) fn write(history: &Path, floor: u64) -> io::Result<()> {
+pub fn write(history: &Path, floor: u64) -> io::Result<()> {
     let mut options = File::options();
     options.write(true).create(true).truncate(false);
     let text = format!("{floor:020} {floor:020}\n");
@@ -16,7 +16,7 @@ pub(crate) fn write(history: &Path, floor: u64) -> io::Result<()> {
 }
 
 /// Returns `None` if the file is missing or damaged.
-pub(crate) fn read(history: &Path) -> Option<u64> {
+pub fn read(history: &Path) -> Option<u64> {
     let text = fs::read_to_string(history.join(FILE)).ok()?;
     let (floor, copy) = text.trim_end().split_once(' ')?;
     floor.parse().ok().filter(|_| floor == copy)

@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 /// # Errors
 ///
 /// The host name cannot be resolved.
-pub(crate) async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+pub async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     match tokio::net::lookup_host((host, port)).await {
         Ok(found) => Ok(found.collect()),
         Err(_) if host.eq_ignore_ascii_case("localhost") => Ok(loopback(port)),

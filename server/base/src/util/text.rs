@@ -2,7 +2,7 @@
 
 /// Writes control characters as escapes such as `\r`. A terminal would hide or execute them.
 #[must_use]
-pub(crate) fn escape_controls(text: &str) -> String {
+pub fn escape_controls(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c.is_control() || c == '\u{feff}' {

@@ -8,7 +8,7 @@ use bytesize::ByteSize;
 /// Parses a duration with units, such as `500ms`, `1h30m`, `1.5h` or `7d`.
 ///
 /// Months and years are refused: their length varies, and `1M` could be intended as one minute.
-pub(crate) fn duration(text: &str) -> Option<Duration> {
+pub fn duration(text: &str) -> Option<Duration> {
     let units = || {
         text.split(|c: char| !c.is_alphabetic())
             .filter(|unit| !unit.is_empty())
@@ -33,7 +33,7 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
 }
 
 /// Writes milliseconds in one unit, rounded down, such as `90s`, `12m` or `3d`.
-pub(crate) fn rough_duration(ms: u64) -> String {
+pub fn rough_duration(ms: u64) -> String {
     let units = [(86_400_000, 'd'), (3_600_000, 'h'), (60_000, 'm')];
     let fitting = units.into_iter().find(|(length, _)| ms >= 2 * length);
     let (length, unit) = fitting.unwrap_or((1_000, 's'));
@@ -41,7 +41,7 @@ pub(crate) fn rough_duration(ms: u64) -> String {
 }
 
 /// As [`duration`], and a bare number is seconds.
-pub(crate) fn duration_or_seconds(text: &str) -> Option<Duration> {
+pub fn duration_or_seconds(text: &str) -> Option<Duration> {
     match text.bytes().all(|byte| byte.is_ascii_digit()) {
         true => duration(&format!("{text}s")),
         false => duration(text),
@@ -49,7 +49,7 @@ pub(crate) fn duration_or_seconds(text: &str) -> Option<Duration> {
 }
 
 /// Parses a number of bytes: `64M` is 64,000,000, `64Mi` and `64MiB` are 67,108,864.
-pub(crate) fn size(text: &str) -> Option<u64> {
+pub fn size(text: &str) -> Option<u64> {
     // `ByteSize` returns `u64::MAX` on overflow, so that value is refused.
     let with_unit = || {
         text.parse::<ByteSize>()
@@ -61,12 +61,12 @@ pub(crate) fn size(text: &str) -> Option<u64> {
 }
 
 /// Parses the value of a flag. clap puts the flag and the wrong value before the message.
-pub(crate) fn duration_flag(text: &str) -> Result<Duration, &'static str> {
+pub fn duration_flag(text: &str) -> Result<Duration, &'static str> {
     duration_or_seconds(text).ok_or("expected a duration such as 500ms, 30s, 1h30m or 7d")
 }
 
 /// Formats milliseconds since 1970 as a time in UTC.
-pub(crate) fn date(ms: u64) -> String {
+pub fn date(ms: u64) -> String {
     // The formatter fails for years after 9999.
     let time = UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_000));
     humantime::format_rfc3339_seconds(time).to_string()

@@ -9,9 +9,9 @@ use std::io;
 use std::process::Command;
 
 #[cfg(unix)]
-pub(crate) use unix::*;
+pub use unix::*;
 #[cfg(windows)]
-pub(crate) use windows::*;
+pub use windows::*;
 
 /// Says why a command has not started, and returns the exit code that a shell would give.
 fn report_failed_start(command: &Command, error: &io::Error) -> u8 {

@@ -10,21 +10,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-pub(crate) use rustix::process::Signal;
+use conclave_base::platform;
+use conclave_base::platform::processes::{self, ChildGuard};
+use conclave_base::platform::terminal::{has_terminal, is_in_foreground};
+pub use rustix::process::Signal;
 use rustix::process::{self, Pid, WaitOptions, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
 use super::report_failed_start;
-use crate::cli::client::CommandResult;
-use crate::cli::client::tool::ToolError;
-use crate::platform;
-use crate::platform::processes::{self, ChildGuard};
-use crate::platform::terminal::{has_terminal, is_in_foreground};
+use crate::CommandResult;
+use crate::tool::ToolError;
 
 /// The first argument of the process that becomes a command. The parent's id and the command follow.
-pub(in crate::cli) const BECOME: &str = "--become-child-of";
+pub(crate) const BECOME: &str = "--become-child-of";
 /// As [`BECOME`], and the command starts only after the parent has left the caller's process group.
-pub(in crate::cli) const BECOME_JOB: &str = "--become-job-of";
+pub(crate) const BECOME_JOB: &str = "--become-job-of";
 /// Interval of the checks for processes that have ended without a signal to this one.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -32,7 +32,7 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Replaces this process with the command. Returns only on failure, with the exit code of `env`.
-pub(in crate::cli) fn become_command(arguments: &[OsString]) -> ExitCode {
+pub(crate) fn become_command(arguments: &[OsString]) -> ExitCode {
     let [mode, parent, _, ..] = arguments else {
         return ExitCode::from(127);
     };
@@ -66,7 +66,7 @@ pub(crate) fn replace_process(command: Command) -> impl Future<Output = CommandR
 }
 
 /// Returns a command that runs `words` without a shell, and is killed when this process ends.
-pub(crate) fn command(words: &[OsString]) -> Result<Command, ToolError> {
+pub fn command(words: &[OsString]) -> Result<Command, ToolError> {
     command_as(BECOME, words)
 }
 
@@ -110,10 +110,10 @@ pub(crate) fn is_of_keyboard(signal: Signal) -> bool {
 }
 
 /// The signals that are passed on to a command.
-pub(crate) struct Signals(Vec<(Signal, unix::Signal)>);
+pub struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    pub(crate) fn listen() -> Result<Self, ToolError> {
+    pub fn listen() -> Result<Self, ToolError> {
         let mut all = vec![
             Signal::TERM,
             Signal::INT,
@@ -129,7 +129,7 @@ impl Signals {
         all.map(Self).map_err(ToolError::system)
     }
 
-    pub(crate) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         std::future::poll_fn(|context| {
             let mut all = self.0.iter_mut();
             let found =
@@ -228,21 +228,21 @@ impl ChildProcess {
 }
 
 /// A process that gets neither Ctrl-C nor the user's variables. Dropping it kills the process.
-pub(crate) struct IsolatedProcess(Child, ChildGuard);
+pub struct IsolatedProcess(Child, ChildGuard);
 
 impl IsolatedProcess {
     /// Takes the result of [`command`], and the only variables that the process gets.
-    pub(crate) fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
+    pub fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
         command.env_clear().envs(variables.iter().copied());
         let mut child = command.process_group(0).spawn()?;
         ChildGuard::start(&mut child).map(|guard| Self(child, guard))
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.0.id()
     }
 
-    pub(crate) fn has_ended(&mut self) -> bool {
+    pub fn has_ended(&mut self) -> bool {
         !matches!(self.0.try_wait(), Ok(None))
     }
 }

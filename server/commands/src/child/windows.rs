@@ -9,8 +9,8 @@ use process_wrap::std::{ChildWrapper, CommandWrap, CreationFlags, JobObject, Kil
 use tokio::signal::windows::{self, CtrlBreak, CtrlC, CtrlClose};
 
 use super::report_failed_start;
-use crate::cli::client::CommandResult;
-use crate::cli::client::tool::ToolError;
+use crate::CommandResult;
+use crate::tool::ToolError;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const DETACHED_PROCESS: u32 = 0x8;
@@ -19,13 +19,13 @@ const STATUS_CONTROL_C_EXIT: i32 = 0xC000_013A_u32.cast_signed();
 
 /// A console event, by the number of the Unix signal that it resembles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Signal(u8);
+pub struct Signal(u8);
 
 impl Signal {
     pub(crate) const HUP: Self = Self(1);
     const INT: Self = Self(2);
     /// Never received.
-    pub(crate) const USR1: Self = Self(10);
+    pub const USR1: Self = Self(10);
     pub(crate) const TERM: Self = Self(15);
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn plain_command(words: &[OsString]) -> Command {
     command
 }
 
-pub(crate) fn command(words: &[OsString]) -> Result<Command, ToolError> {
+pub fn command(words: &[OsString]) -> Result<Command, ToolError> {
     Ok(plain_command(words))
 }
 
@@ -61,10 +61,10 @@ pub(crate) async fn replace_process(mut command: Command) -> CommandResult {
     Ok(ChildProcess::start(&mut command)?.exit_of_all().await)
 }
 
-pub(crate) struct Signals(CtrlC, CtrlBreak, CtrlClose);
+pub struct Signals(CtrlC, CtrlBreak, CtrlClose);
 
 impl Signals {
-    pub(crate) fn listen() -> Result<Self, ToolError> {
+    pub fn listen() -> Result<Self, ToolError> {
         let listen = || {
             Ok(Self(
                 windows::ctrl_c()?,
@@ -75,7 +75,7 @@ impl Signals {
         listen().map_err(ToolError::system)
     }
 
-    pub(crate) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         tokio::select! {
             _ = self.0.recv() => Signal::INT,
             _ = self.1.recv() => Signal::TERM,
@@ -150,10 +150,10 @@ impl ChildProcess {
     }
 }
 
-pub(crate) struct IsolatedProcess(Box<dyn ChildWrapper>);
+pub struct IsolatedProcess(Box<dyn ChildWrapper>);
 
 impl IsolatedProcess {
-    pub(crate) fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
+    pub fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
         // Winsock needs the first, and temporary files need the others.
         let is_needed = |name: &OsString| {
             ["SystemRoot", "TMP", "TEMP"]
@@ -172,11 +172,11 @@ impl IsolatedProcess {
             .map(Self)
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.0.id()
     }
 
-    pub(crate) fn has_ended(&mut self) -> bool {
+    pub fn has_ended(&mut self) -> bool {
         !matches!(self.0.try_wait(), Ok(None))
     }
 }

@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use clap::Args;
+use conclave_base::platform;
 use conclave_shared::plan::KeySet;
 
 use super::connection::ClusterFlags;
 use super::folders::{folder_name, read_folders};
 use super::terminal::print_value;
 use super::{CommandResult, child, key_name, say};
-use crate::cli::client::terminal::make_output_private;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform;
+use crate::terminal::make_output_private;
+use crate::tool::{Status, ToolError};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 In the folder app/, the key app/db/host becomes DB_HOST: a colon becomes __, and other punctuation
 becomes _. The command replaces this process. Without a command, the variables are printed for sh,
 bash or zsh.
@@ -36,7 +36,7 @@ Exit codes: that of the command, or 1 a folder has no keys, 64 invalid command l
 const VARIABLE_BYTES: usize = 128 << 10;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct EnvFlags {
+pub struct EnvFlags {
     /// The folders. A later folder wins over an earlier one.
     #[arg(required = true, value_name = "FOLDER")]
     folders: Vec<String>,
@@ -91,7 +91,7 @@ impl NameProblems {
                 Status::Data,
                 format!(
                     "{problem}, or add {}",
-                    crate::util::shell::flag("--allow", &list)
+                    conclave_base::util::shell::flag("--allow", &list)
                 ),
             ));
         }
@@ -119,7 +119,7 @@ fn single_line(value: &[u8]) -> Option<&[u8]> {
     Some(line.strip_suffix(b"\r").unwrap_or(line))
 }
 
-pub(super) async fn run(flags: EnvFlags) -> CommandResult {
+pub(crate) async fn run(flags: EnvFlags) -> CommandResult {
     let (cluster, mut variables) = (flags.connection.open()?, VariableValues::new());
     let folders: Vec<_> = flags.folders.iter().map(|it| folder_name(it)).collect();
     let (_, all_keys) = read_folders(&cluster, &folders).await?;

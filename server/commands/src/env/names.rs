@@ -63,7 +63,7 @@ pub(super) fn is_protected(name: &str) -> bool {
     let name = name.to_ascii_uppercase();
     let mut patterns = PROTECTED
         .into_iter()
-        .chain([crate::platform::PROTECTED_VARIABLES])
+        .chain([conclave_base::platform::PROTECTED_VARIABLES])
         .flat_map(str::split_whitespace);
     patterns.any(|pattern| {
         pattern

@@ -9,13 +9,13 @@ use conclave_shared::plan::{Plan, PlanEntry};
 use super::expected::ExpectedFolder;
 use super::plan_flags::PlanFlags;
 use super::{folder_to_write, read_folder, refuse_reserved, validation, writing};
-use crate::cli::client::check::CheckFlags;
-use crate::cli::client::child::{Signals, code_of};
-use crate::cli::client::source::{self, SourceFlags, SourceKeys};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::{CommandResult, say};
+use crate::check::CheckFlags;
+use crate::child::{Signals, code_of};
+use crate::source::{self, SourceFlags, SourceKeys};
+use crate::tool::{Status, ToolError};
+use crate::{CommandResult, say};
 
-pub(in crate::cli::client) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 All changes are one revision. Equal keys are not written. Keys with a TTL or a lease are skipped,
 but the command fails if the source has a permanent key of that name.
 One transaction holds 10,000 keys or 8 MiB.
@@ -37,7 +37,7 @@ const CHECK_HELP: &str = "Write only if this program succeeds. Its argument is a
 
 #[derive(Debug, Args)]
 #[command(mut_arg("check", |check| check.help(CHECK_HELP)))]
-pub(in crate::cli) struct ApplyFlags {
+pub struct ApplyFlags {
     /// A directory, an export, a JSON (also with comments), YAML, TOML, INI, .properties or .env file, or - for standard input.
     source: PathBuf,
     /// The folder that gets the keys.
@@ -59,7 +59,7 @@ pub(in crate::cli) struct ApplyFlags {
     plan: PlanFlags,
 }
 
-pub(in crate::cli::client) async fn run(mut flags: ApplyFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: ApplyFlags) -> CommandResult {
     let folder = folder_to_write(&flags.folder, flags.all)?;
     let keys = source::read(&flags.source, &flags.reading, &folder)?;
     if keys.is_empty() {

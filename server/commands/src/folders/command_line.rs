@@ -2,8 +2,7 @@
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-
-use crate::util::shell::quoted;
+use conclave_base::util::shell::quoted;
 
 /// The credentials among these flags are names of files.
 const REPEATED: [&str; 6] = ["addr", "secret", "token", "cacert", "timeout", "client"];

@@ -9,10 +9,10 @@ use super::plan_flags::PlanFlags;
 use super::reading::{read_folder_at, read_key};
 use super::report::PlanReport;
 use super::{folder_name, read_folder, refuse_reserved, validation, writing};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::{CommandResult, key_name};
+use crate::tool::{Status, ToolError};
+use crate::{CommandResult, key_name};
 
-pub(in crate::cli::client) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 All changes are one revision. Values keep their types. A key with a TTL or a lease is refused.
 With -r, such keys of SOURCE are skipped, SOURCE/a becomes TARGET/a, and the other keys of
 TARGET stay.
@@ -27,7 +27,7 @@ Exit codes: 0 done, 1 no source, a target exists, a key has just changed or a lo
 75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct CopyFlags {
+pub struct CopyFlags {
     /// The key, or with -r the folder.
     source: String,
     /// The new name. A key goes into a folder if this ends with /.
@@ -161,7 +161,7 @@ impl CopyFlags {
     }
 }
 
-pub(in crate::cli::client) async fn run(mut flags: CopyFlags, moves: bool) -> CommandResult {
+pub(crate) async fn run(mut flags: CopyFlags, moves: bool) -> CommandResult {
     flags.resolve_names()?;
     let cluster = flags.plan.open()?;
     let work = Box::pin(copy(&flags, &cluster, moves));

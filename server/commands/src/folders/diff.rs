@@ -10,12 +10,12 @@ use super::reading::{key_and_value, read_folder_at};
 use super::unified::{DiffPrinter, NamedValue};
 use super::validation::meets_expiring;
 use super::{folder_name, read_folder, refuse_reserved, warn_of_empty};
-use crate::cli::client::connection::ClusterFlags;
-use crate::cli::client::source::{self, SourceFlags};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::{CommandResult, NO, say};
+use crate::connection::ClusterFlags;
+use crate::source::{self, SourceFlags};
+use crate::tool::{Status, ToolError};
+use crate::{CommandResult, NO, say};
 
-pub(in crate::cli::client) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 Keys are compared by their bytes and content types. Lines with - are those of FOLDER, at --from if
 that is given. A terminal gets colours, unless NO_COLOR is set. Passwords, tokens and private keys
 are shown as (hidden), and changed ones as (hidden, new value).
@@ -31,7 +31,7 @@ Exit codes: 0 no differences, 1 differences, 64 invalid command line,
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("other").required(true).args(["from", "with", "source"]))]
-pub(in crate::cli) struct DiffFlags {
+pub struct DiffFlags {
     /// The folder.
     folder: String,
     /// Show the changes since a revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m.
@@ -58,7 +58,7 @@ pub(in crate::cli) struct DiffFlags {
     connection: ClusterFlags,
 }
 
-pub(in crate::cli::client) async fn run(flags: DiffFlags) -> CommandResult {
+pub(crate) async fn run(flags: DiffFlags) -> CommandResult {
     let mut printer = DiffPrinter::new(flags.json);
     printer.shows_secrets = flags.show_secrets;
     match Box::pin(compare(&flags, &mut printer)).await {

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::known_id::{IdVerdict, MAX_TRACED_KEYS, changed_by, had_value};
 use super::reading::key_and_value;
-use crate::cli::client::tool::ToolError;
+use crate::tool::ToolError;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct ValueDigest {

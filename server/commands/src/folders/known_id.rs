@@ -11,7 +11,7 @@ use conclave_client::Conclave;
 use conclave_shared::{KeyHistory, limits};
 
 use super::reading::differing_keys;
-use crate::cli::client::tool::ToolError;
+use crate::tool::ToolError;
 
 /// Most keys whose earlier values are read to explain a difference.
 pub(super) const MAX_TRACED_KEYS: usize = 20;

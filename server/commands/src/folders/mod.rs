@@ -1,16 +1,16 @@
 //! The commands for whole folders: `history --prefix`, `diff`, `apply`, `rollback`, `cp` and `mv`.
 
-pub(super) mod apply;
+pub(crate) mod apply;
 mod command_line;
-pub(super) mod copy;
-pub(super) mod diff;
+pub(crate) mod copy;
+pub(crate) mod diff;
 mod expected;
 mod known_id;
 mod plan_flags;
 mod reading;
 mod report;
-pub(super) mod revisions;
-pub(super) mod rollback;
+pub(crate) mod revisions;
+pub(crate) mod rollback;
 mod rollback_id;
 mod unified;
 mod validation;
@@ -20,13 +20,13 @@ use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::plan::is_reserved;
 
 use super::key_name;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::tool::{Status, ToolError};
 
-pub(super) use conclave_shared::plan::source::folder_name;
-pub(super) use reading::{read_folder, read_folders};
-pub(super) use writing::part_room;
+pub(crate) use conclave_shared::plan::source::folder_name;
+pub(crate) use reading::{read_folder, read_folders};
+pub(crate) use writing::part_room;
 
-pub(super) fn warn_of_empty(folder: &str) {
+pub(crate) fn warn_of_empty(folder: &str) {
     super::say(&format!(
         "warning: the folder `{folder}` has no keys; check that this is a folder's name"
     ));

@@ -10,10 +10,10 @@ use conclave_client::{Conclave, ReadLevel};
 use super::command_line::RepeatedFlags;
 use super::known_id::IdVerdict;
 use super::report::PlanReport;
-use crate::cli::client::connection::WriteFlags;
-use crate::cli::client::history::first_revision;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::{CommandResult, key_name, say};
+use crate::connection::WriteFlags;
+use crate::history::first_revision;
+use crate::tool::{Status, ToolError};
+use crate::{CommandResult, key_name, say};
 
 #[derive(Debug, Args)]
 pub(super) struct PlanFlags {

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use conclave_client::{Conclave, Diff, Get, Record};
 use conclave_shared::plan::{KeySet, PlanValue};
 
-use crate::cli::client::list::MAX_LISTINGS;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::list::MAX_LISTINGS;
+use crate::tool::{Status, ToolError};
 
 /// Returns a revision, and all keys of a prefix at that revision.
-pub(in crate::cli::client) async fn read_folder(
+pub(crate) async fn read_folder(
     cluster: &Conclave,
     prefix: &str,
 ) -> Result<(u64, KeySet), ToolError> {
@@ -19,7 +19,7 @@ pub(in crate::cli::client) async fn read_folder(
 
 /// Returns a revision, and the keys of each prefix at that revision. Starts over if that revision
 /// leaves the history meanwhile.
-pub(in crate::cli::client) async fn read_folders(
+pub(crate) async fn read_folders(
     cluster: &Conclave,
     prefixes: &[String],
 ) -> Result<(u64, Vec<KeySet>), ToolError> {

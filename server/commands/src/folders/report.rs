@@ -7,9 +7,9 @@ use conclave_shared::plan::{Difference, PlanSummary};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::client::terminal::{Table, print_line};
-use crate::cli::client::tool::ToolError;
-use crate::cli::client::{key_name, say};
+use crate::terminal::{Table, print_line};
+use crate::tool::ToolError;
+use crate::{key_name, say};
 
 /// The fields are the output of `--json`. They are named as in the result of `POST /api/rollback`.
 #[derive(Debug, Default, Serialize)]

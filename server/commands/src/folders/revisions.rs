@@ -10,11 +10,11 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{folder_name, report, warn_of_empty};
-use crate::cli::client::connection::ClusterFlags;
-use crate::cli::client::history::Author;
-use crate::cli::client::names::NameFlags;
-use crate::cli::client::terminal::{Table, print_line, wall_time};
-use crate::cli::client::{CommandResult, say};
+use crate::connection::ClusterFlags;
+use crate::history::Author;
+use crate::names::NameFlags;
+use crate::terminal::{Table, print_line, wall_time};
+use crate::{CommandResult, say};
 
 /// The number of keys that one line names.
 const NAMED_KEYS: usize = 5;
@@ -69,7 +69,7 @@ impl FolderRevision {
     }
 }
 
-pub(in crate::cli::client) async fn run(
+pub(crate) async fn run(
     connection: &ClusterFlags,
     prefix: &str,
     by: Option<&Author>,

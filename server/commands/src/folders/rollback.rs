@@ -1,18 +1,18 @@
 //! `conclave rollback`. The node makes the plan, because it has the history.
 
 use clap::Args;
+use conclave_base::util::shell::quoted;
 use conclave_client::{Conclave, RevisionOrTime, Rollback};
 use conclave_shared::plan::is_reserved;
 
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts};
 use super::{folder_to_write, rollback_id};
-use crate::cli::client::CommandResult;
-use crate::cli::client::terminal::progress;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::util::shell::quoted;
+use crate::CommandResult;
+use crate::terminal::progress;
+use crate::tool::{Status, ToolError};
 
-pub(in crate::cli::client) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 A rollback is one new revision, so it can be taken back too. A TTL keeps its original deadline,
 and keys with a lease are skipped. conclave history --prefix FOLDER lists the revisions.
 
@@ -30,7 +30,7 @@ Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock 
 #[command(
     override_usage = "conclave rollback [OPTIONS] <FOLDER> --to <WHEN>\n       conclave rollback [OPTIONS] --revision <N>"
 )]
-pub(in crate::cli) struct RollbackFlags {
+pub struct RollbackFlags {
     /// The folder. Its keys that were created after --to are deleted.
     #[arg(required_unless_present = "revision")]
     folder: Option<String>,
@@ -84,7 +84,7 @@ impl RollbackFlags {
     }
 }
 
-pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: RollbackFlags) -> CommandResult {
     if let Some(folder) = &mut flags.folder {
         flags.key = Some(folder.clone()).filter(|it| !it.is_empty() && !it.ends_with('/'));
         *folder = folder_to_write(folder, flags.all)?;

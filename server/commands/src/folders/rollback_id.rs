@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_base::util::units;
 use conclave_client::Conclave;
 use conclave_shared::api::events::KeyChange;
 
@@ -9,10 +11,8 @@ use super::known_id::{IdVerdict, changed_by};
 use super::plan_flags::PlanFlags;
 use super::reading::differing_keys;
 use super::revisions::KeyEventPage;
-use crate::cli::client::terminal::wall_time;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::runtime::clock;
-use crate::util::units;
+use crate::terminal::wall_time;
+use crate::tool::{Status, ToolError};
 
 /// The time allowed between the preview of a rollback and its write.
 const RUN_TIME: Duration = Duration::from_secs(20);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use conclave_base::util::text::escape_controls;
 use conclave_shared::plan::{Difference, PlanValue};
 use conclave_shared::secrets::{HIDDEN, HIDDEN_NEW, is_secret, masked_texts};
 use serde_json::{Value, json};
@@ -12,10 +13,9 @@ use similar::udiff::UnifiedHunkHeader;
 use similar::{DiffTag, TextDiff};
 
 use super::report::{planned_key, word};
-use crate::cli::client::key_name;
-use crate::cli::client::terminal::{escape_line, print, print_line};
-use crate::cli::client::tool::ToolError;
-use crate::util::text::escape_controls;
+use crate::key_name;
+use crate::terminal::{escape_line, print, print_line};
+use crate::tool::ToolError;
 
 /// Time for finding the shortest diff of one value. After it, the diff is longer but still correct.
 const SEARCH_TIME: Duration = Duration::from_millis(500);

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
+use conclave_base::platform::files;
+use conclave_base::util::text::escape_controls;
 use conclave_client::Conclave;
 use conclave_shared::plan::{KeySet, Plan, PlanAction, PlanValue, join_by_key};
 use conclave_shared::syntax::{self, SyntaxFault, ValueFormat};
 use conclave_shared::text::{TextFault, decode};
 
-use crate::cli::client::check::Check;
-use crate::cli::client::connection::ClusterFlags;
-use crate::cli::client::mirror::CandidateFiles;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::{key_name, say};
-use crate::platform::files;
-use crate::util::text::escape_controls;
+use crate::check::Check;
+use crate::connection::ClusterFlags;
+use crate::mirror::CandidateFiles;
+use crate::tool::{Status, ToolError};
+use crate::{key_name, say};
 
 /// Further broken files, and further warnings, are only counted.
 const SHOWN_FILES: usize = 10;

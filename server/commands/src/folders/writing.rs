@@ -3,15 +3,15 @@
 use conclave_client::{Conclave, Error};
 use conclave_shared::limits;
 use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart, PlanValue};
+use conclave_state::quota_plan::QuotaPlan;
 use serde::Deserialize;
 
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts, planned_key};
-use crate::cli::client::connection::GuardFlags;
-use crate::cli::client::key_name;
-use crate::cli::client::terminal::progress;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::quota_plan::QuotaPlan;
+use crate::connection::GuardFlags;
+use crate::key_name;
+use crate::terminal::progress;
+use crate::tool::{Status, ToolError};
 
 /// Enough for the condition on one lock, even if JSON escapes every byte of its name.
 const LOCK_CONDITION_BYTES: usize = 8 * limits::LOCK_NAME_BYTES;
@@ -126,7 +126,7 @@ fn describe(plan: &Plan) -> Result<PlanReport, ToolError> {
 }
 
 /// Returns the room of one transaction, less the conditions that the client adds for outer locks.
-pub(in crate::cli::client) fn part_room(guard: &GuardFlags) -> PartRoom {
+pub(crate) fn part_room(guard: &GuardFlags) -> PartRoom {
     let mut room = PartRoom::EMPTY;
     let outer_locks = guard.all().len().saturating_sub(1);
     room.operations = room.operations.saturating_sub(outer_locks);

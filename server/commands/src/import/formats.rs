@@ -14,11 +14,10 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, V
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 
-use crate::cli::client::key_name;
+use crate::key_name;
 
 /// The advice for an input that is not JSON at all.
-pub(in crate::cli::client) const USE_APPLY: &str =
-    "; `conclave apply` reads YAML, TOML, INI and .env files";
+pub(crate) const USE_APPLY: &str = "; `conclave apply` reads YAML, TOML, INI and .env files";
 /// Bytes at the start of the input from which its format is recognised.
 const START_BYTES: u64 = 4_096;
 /// Longest input in UTF-16, which is decoded whole.
@@ -33,7 +32,7 @@ type KeySink<'a> = &'a mut dyn FnMut(ImportedKey) -> Result<(), String>;
 
 /// Calls `sink` for each key of the input. Without `format`, the format is recognised. An error
 /// names the entry. A listing that lacks some of its keys is an error.
-pub(in crate::cli::client) fn read(
+pub(crate) fn read(
     input: impl Read,
     format: Option<ExportFormat>,
     sink: KeySink<'_>,
@@ -86,7 +85,7 @@ pub(in crate::cli::client) fn read(
     })
 }
 
-pub(in crate::cli::client) fn shorten(text: &str) -> String {
+pub(crate) fn shorten(text: &str) -> String {
     let mut offsets = text.char_indices().map(|(offset, _)| offset);
     match (
         offsets.nth(MESSAGE_END_CHARS),
@@ -145,7 +144,7 @@ impl<R: Read> Read for LimitedInput<'_, R> {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::cli::client) struct InputTotals {
+pub(crate) struct InputTotals {
     pub(super) entries: u64,
     has_values: bool,
     /// etcd's fields `more` and `count`.
@@ -161,14 +160,14 @@ impl InputTotals {
     }
 
     /// Fails for the output of etcdctl's `--keys-only`, which would empty every key.
-    pub(in crate::cli::client) fn check_values(&self) -> Result<(), String> {
+    pub(crate) fn check_values(&self) -> Result<(), String> {
         if self.entries > 0 && !self.has_values {
             return Err("no entry has a value; export without --keys-only".to_owned());
         }
         Ok(())
     }
 
-    pub(in crate::cli::client) fn warnings(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         let warnings = self.key_warnings.iter();
         warnings.map(|(text, count)| format!("{count} of the keys {text}"))
     }
@@ -269,8 +268,8 @@ mod tests {
     use super::*;
 
     /// Written by etcdctl 3.4.23 and by Consul 1.7.3.
-    const ETCD: &str = include_str!("../../../../../tests/quick/transcripts/import/etcd.json");
-    const CONSUL: &str = include_str!("../../../../../tests/quick/transcripts/import/consul.json");
+    const ETCD: &str = include_str!("../../../../tests/quick/transcripts/import/etcd.json");
+    const CONSUL: &str = include_str!("../../../../tests/quick/transcripts/import/consul.json");
 
     fn keys(input: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
         let mut keys = Vec::new();

@@ -16,6 +16,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use conclave_base::platform;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::RECORD_KEYS;
 use conclave_shared::limits;
@@ -30,12 +31,11 @@ use super::folders::part_room;
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
 use super::{CommandResult, key_name, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform;
+use crate::tool::{Status, ToolError};
 
-pub(super) use self::formats::{USE_APPLY, read, shorten};
+pub(crate) use self::formats::{USE_APPLY, read, shorten};
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 10,000, and
 replace existing keys. Keys with a lease and the records of tokens are skipped. Prints the number
 of keys.
@@ -63,7 +63,7 @@ fn format_parser() -> impl TypedValueParser<Value = ExportFormat> {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ImportFlags {
+pub struct ImportFlags {
     /// The export, or - for standard input.
     file: PathBuf,
     /// The program that wrote the export [default: recognised from its content].
@@ -293,7 +293,7 @@ async fn write(
     Ok(())
 }
 
-pub(super) async fn run(flags: ImportFlags) -> CommandResult {
+pub(crate) async fn run(flags: ImportFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     let (file, keys) = check(&flags)?;
     if flags.connection.credentials.token.is_some() {

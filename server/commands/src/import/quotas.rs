@@ -8,11 +8,11 @@ use conclave_client::{Conclave, QuotaInfo};
 use conclave_shared::api::access::Permission;
 use conclave_shared::api::tokens::OwnAccess;
 use conclave_shared::plan::{PartRoom, PlanPart};
+use conclave_state::quota_plan::{QuotaPlan, take_space};
 use serde_json::Value;
 
 use super::{transactions, unchanged};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::quota_plan::{QuotaPlan, take_space};
+use crate::tool::{Status, ToolError};
 
 /// The offset and the length of an operation in the file.
 pub(super) type LineSpan = (u64, usize);

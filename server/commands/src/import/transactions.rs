@@ -6,9 +6,8 @@
 use std::io::{self, BufRead};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::limits;
-
-use crate::runtime::clock;
 
 /// Size of a transaction's JSON at which it is complete. One more key still fits in a request.
 const TRANSACTION_BYTES: usize = 1 << 20;

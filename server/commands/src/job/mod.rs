@@ -8,9 +8,9 @@ mod windows;
 use std::time::Duration;
 
 #[cfg(unix)]
-pub(in crate::cli) use unix::*;
+pub use unix::*;
 #[cfg(windows)]
-pub(in crate::cli) use windows::*;
+pub use windows::*;
 
 /// Time before the end of the lock or lease at which the job is killed.
 const KILL_MARGIN: Duration = Duration::from_secs(1);

@@ -5,25 +5,25 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use super::KILL_MARGIN;
-pub(in crate::cli::client) use crate::cli::client::child::command;
-use crate::cli::client::child::{ChildProcess, Signal, Signals};
-use crate::cli::client::supervise::Supervised;
-use crate::cli::client::tool::ToolError;
+pub(in crate::cli::client) use crate::child::command;
+use crate::child::{ChildProcess, Signal, Signals};
+use crate::supervise::Supervised;
+use crate::tool::ToolError;
 
 /// Longest wait for killed processes. One that hangs in a driver runs no code of its own.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(in crate::cli) const fn run_helper(_: &[OsString]) -> Option<ExitCode> {
+pub const fn run_helper(_: &[OsString]) -> Option<ExitCode> {
     None
 }
 
-pub(in crate::cli) const fn is_reload(_: Signal) -> bool {
+pub(crate) const fn is_reload(_: Signal) -> bool {
     false
 }
 
 /// Runs a command without input, and then kills what it has left. Returns its exit code, or `None` if
 /// it was killed at `limit`. Dropping the future kills all its processes.
-pub(in crate::cli) async fn run_bounded(
+pub(crate) async fn run_bounded(
     mut command: Command,
     limit: Duration,
 ) -> Result<Option<u8>, ToolError> {
@@ -34,13 +34,13 @@ pub(in crate::cli) async fn run_bounded(
     Ok(code.ok())
 }
 
-pub(in crate::cli) struct CommandJob {
+pub(crate) struct CommandJob {
     child: ChildProcess,
     margin: Duration,
 }
 
 impl CommandJob {
-    pub(in crate::cli) fn start(
+    pub(crate) fn start(
         mut command: Command,
         kill_after: Duration,
         _: bool,
@@ -51,7 +51,7 @@ impl CommandJob {
         })
     }
 
-    pub(in crate::cli) async fn run(
+    pub(crate) async fn run(
         &mut self,
         held: &impl Supervised,
         signals: &mut Signals,
@@ -70,7 +70,7 @@ impl CommandJob {
     }
 
     /// No process is left after [`Self::run`].
-    pub(in crate::cli) fn dismiss(self, _: bool) -> impl Future<Output = ()> {
+    pub(crate) fn dismiss(self, _: bool) -> impl Future<Output = ()> {
         std::future::ready(())
     }
 }

@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use url::{Url, form_urlencoded};
 
-use crate::cli::client::say;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::say;
+use crate::tool::{Status, ToolError};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(600);
 /// Most bytes that are read from standard input.

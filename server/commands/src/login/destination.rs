@@ -5,14 +5,14 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use conclave_base::platform::files;
 use conclave_shared::api::login::LoginGrant;
 
-use crate::cli::client::output_path::{is_stream, parent};
-use crate::cli::client::say;
-use crate::cli::client::stored_login;
-use crate::cli::client::terminal::print_line;
-use crate::cli::client::tool::{ToolError, cannot_make};
-use crate::platform::files;
+use crate::output_path::{is_stream, parent};
+use crate::say;
+use crate::stored_login;
+use crate::terminal::print_line;
+use crate::tool::{ToolError, cannot_make};
 
 /// The variables that give a command other credentials than the stored token.
 const CREDENTIAL_VARIABLES: [&str; 2] = ["CONCLAVE_TOKEN_FILE", "CONCLAVE_SECRET"];

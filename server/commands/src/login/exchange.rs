@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, Error, ErrorKind};
+use conclave_security::login::command_redirect;
 use conclave_shared::api::login::{LoginGrant, LoginOffer, LoginRequest};
 use tokio::time::sleep;
 
-use crate::cli::client::credentials::trusted_certificates;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::login::command_redirect;
-use crate::runtime::clock;
+use crate::credentials::trusted_certificates;
+use crate::tool::{Status, ToolError};
 
 const ROUTE: &str = "/api/login";
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

@@ -8,6 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::platform::signals;
+use conclave_base::runtime::clock;
+use conclave_security::outbound::{ProgressWatch, WebClient, WebFault, read_at_most};
+use conclave_security::security::read_text;
 use conclave_shared::api::login::{LoginGrant, LoginRequest};
 use conclave_shared::text::decode;
 use http::Request;
@@ -20,13 +24,9 @@ use url::Url;
 
 use super::destination::TokenDestination;
 use super::exchange::LoginClient;
-use crate::cli::client::credentials::authorities;
-use crate::cli::client::say;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::outbound::{ProgressWatch, WebClient, WebFault, read_at_most};
-use crate::platform::signals;
-use crate::runtime::clock;
-use crate::security::read_text;
+use crate::credentials::authorities;
+use crate::say;
+use crate::tool::{Status, ToolError};
 
 /// Most bytes that are read from standard input, or from GitHub.
 const MAX_JWT_BYTES: usize = 1 << 20;

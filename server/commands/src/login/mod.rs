@@ -20,11 +20,11 @@ use self::machine::JwtSource;
 use super::connection::{DEFAULT_ADDRESS, positive};
 use super::terminal::print_line;
 use super::{CommandResult, say};
-use crate::cli::client::login_rules::{self, LoginRulesArgs};
-use crate::cli::client::stored_login;
-use crate::cli::client::tool::ToolError;
+use crate::login_rules::{self, LoginRulesArgs};
+use crate::stored_login;
+use crate::tool::ToolError;
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 A person opens the printed address in a browser. If that runs on another machine, it ends at an
 address that it cannot load: paste that address here.
 
@@ -44,7 +44,7 @@ const RULES_HELP: &str = "\
 Exit codes: 0 done, 1 the claims get no token, 64 invalid command line, 65 a node would refuse the
 file, 66 no such file.";
 
-pub(super) const LOGOUT_HELP: &str = "\
+pub(crate) const LOGOUT_HELP: &str = "\
 A copy of the token stays valid until it expires, or until conclave token revoke ends it.
 
 Exit codes: 0 no token is stored any more, 64 invalid command line, 73 no configuration directory,
@@ -56,7 +56,7 @@ Exit codes: 0 no token is stored any more, 64 invalid command line, 73 no config
     args_conflicts_with_subcommands = true,
     disable_help_subcommand = true
 )]
-pub(in crate::cli) struct LoginFlags {
+pub struct LoginFlags {
     #[command(subcommand)]
     verb: Option<LoginVerb>,
     /// Log in with the JWT in this file, as from GitLab or Kubernetes; - is standard input.
@@ -102,12 +102,12 @@ struct AddressFlags {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LogoutFlags {
+pub struct LogoutFlags {
     #[command(flatten)]
     nodes: AddressFlags,
 }
 
-pub(super) async fn login(flags: LoginFlags) -> CommandResult {
+pub(crate) async fn login(flags: LoginFlags) -> CommandResult {
     if let Some(LoginVerb::Rules(args)) = &flags.verb {
         print_line(&login_rules::report(args)?)?;
         return Ok(0);
@@ -127,7 +127,7 @@ pub(super) async fn login(flags: LoginFlags) -> CommandResult {
     Ok(0)
 }
 
-pub(super) fn logout(flags: &LogoutFlags) -> CommandResult {
+pub(crate) fn logout(flags: &LogoutFlags) -> CommandResult {
     let path = stored_login::path_for(&flags.nodes.addr)?;
     match fs::remove_file(&path) {
         Ok(()) => say("logged out"),

@@ -8,8 +8,8 @@ use url::Url;
 
 use super::callback::CodeReceiver;
 use super::exchange::LoginClient;
-use crate::cli::client::say;
-use crate::cli::client::tool::{Status, ToolError};
+use crate::say;
+use crate::tool::{Status, ToolError};
 
 pub(super) async fn log_in(client: &LoginClient) -> Result<LoginGrant, ToolError> {
     // A request can change the order of the addresses.

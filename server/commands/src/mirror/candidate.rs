@@ -5,20 +5,20 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use conclave_base::platform::{self, files};
 use conclave_client::Conclave;
 
 use super::MirrorFiles;
 use super::file_names::{describe_unusable, split_usable};
-use crate::cli::client::check::{Check, CheckFailure};
-use crate::cli::client::connection::ClusterFlags;
-use crate::cli::client::say;
-use crate::cli::client::work_folder::WorkFolder;
-use crate::platform::{self, files};
+use crate::check::{Check, CheckFailure};
+use crate::connection::ClusterFlags;
+use crate::say;
+use crate::work_folder::WorkFolder;
 
 const PREFIX: &str = "conclave-check-";
 
 /// Files that only this user can read. They are deleted on drop.
-pub(in crate::cli::client) struct CandidateFiles {
+pub(crate) struct CandidateFiles {
     path: PathBuf,
     names: BTreeSet<Vec<u8>>,
     _parent: WorkFolder,
@@ -26,11 +26,7 @@ pub(in crate::cli::client) struct CandidateFiles {
 
 impl CandidateFiles {
     /// Writes the keys that `mirror` would make files of, in a new directory below `parent`.
-    pub(in crate::cli::client) fn write(
-        parent: &Path,
-        keys: &MirrorFiles,
-        mode: u32,
-    ) -> io::Result<Self> {
+    pub(crate) fn write(parent: &Path, keys: &MirrorFiles, mode: u32) -> io::Result<Self> {
         let parent = WorkFolder::create(parent, PREFIX)?;
         let path = parent.path().join("files");
         files::create_folder(&path, files::PRIVATE_FOLDER)?;
@@ -59,12 +55,12 @@ impl CandidateFiles {
     }
 
     /// Returns true if the key of this name has become a file.
-    pub(in crate::cli::client) fn has(&self, name: &[u8]) -> bool {
+    pub(crate) fn has(&self, name: &[u8]) -> bool {
         self.names.contains(name)
     }
 
     /// Runs the check, which can reach the cluster as this process does.
-    pub(in crate::cli::client) async fn check(
+    pub(crate) async fn check(
         &self,
         check: &Check,
         connection: &ClusterFlags,

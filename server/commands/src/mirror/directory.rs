@@ -7,15 +7,15 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use conclave_base::platform::files;
+use conclave_base::runtime::clock;
 use tokio::task::JoinSet;
 
 use super::MirrorFiles;
 use super::candidate::CandidateFiles;
 use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
-use crate::cli::client::say;
-use crate::cli::client::tool::{Status, ToolError, cannot_make};
-use crate::platform::files;
-use crate::runtime::clock;
+use crate::say;
+use crate::tool::{Status, ToolError, cannot_make};
 
 const TREES: &str = ".conclave-mirror";
 /// A link to the tree for which the command has succeeded.

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, ErrorCause, Update};
 use conclave_shared::NodeStatus;
 use futures::{FutureExt as _, StreamExt as _};
@@ -11,12 +12,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::MirrorFiles;
-use crate::cli::client::folders::read_folder;
-use crate::cli::client::notices::Notices;
-use crate::cli::client::say;
-use crate::cli::client::tool::{Status, ToolError};
-use crate::cli::client::watch::BURST;
-use crate::runtime::clock;
+use crate::folders::read_folder;
+use crate::notices::Notices;
+use crate::say;
+use crate::tool::{Status, ToolError};
+use crate::watch::BURST;
 
 /// Pause before a failed read of the folder is repeated.
 const READ_PAUSE: Duration = Duration::from_secs(1);

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
+use conclave_base::platform::IS_WINDOWS;
+use conclave_base::util::text::escape_controls;
+
 use super::MirrorFiles;
-use crate::cli::client::key_name;
-use crate::platform::IS_WINDOWS;
-use crate::util::text::escape_controls;
+use crate::key_name;
 
 const PART_BYTES: usize = 255;
 const PATH_BYTES: usize = 1_024;

@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
+use conclave_base::platform;
+use conclave_base::platform::files;
+use conclave_base::runtime::clock;
+
 use super::MirrorFiles;
 use super::file_names::{parents, refused_name};
-use crate::platform;
-use crate::platform::files;
-use crate::runtime::clock;
 
 pub(super) const LIST_EXTENSION: &str = "files";
 /// Above this number of new files, or of directories, the whole file system is synced at once. That

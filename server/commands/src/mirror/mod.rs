@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::Args;
+use conclave_base::platform::files;
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, ReadLevel};
 
 use super::check::{CheckFailure, CheckFlags};
@@ -23,16 +25,14 @@ use super::connection::{ClusterFlags, positive};
 use super::folders::{folder_name, warn_of_empty};
 use super::watch::{IGNORE_FAILURES, MIN_RETRY_PAUSE, next_pause};
 use super::{CommandResult, NO, say};
-use crate::cli::client::tool::{ToolError, cannot_make};
-use crate::platform::files;
-use crate::runtime::clock;
+use crate::tool::{ToolError, cannot_make};
 use directory::MirrorDirectory;
 use feed::{FolderFeed, MirroredFolder};
 use file_names::{is_refused_name, split_usable};
 
-pub(super) use candidate::CandidateFiles;
+pub(crate) use candidate::CandidateFiles;
 
-pub(super) const HELP: &str = "\
+pub(crate) const HELP: &str = "\
 DIR/current is a link to the files of one whole revision. While the cluster is away, the files stay.
 Replaced files stay for a minute, or for 100 further changes. Reads are consistent. Only a new DIR
 gets a node's stale copy during an outage, unless you give --level consistent; --once needs
@@ -70,7 +70,7 @@ type MirrorFiles = BTreeMap<Vec<u8>, Bytes>;
 #[derive(Debug, Args)]
 #[command(mut_arg("level", |level| level.default_value("default").hide_default_value(true)))]
 #[command(mut_arg("check", |check| check.help(CHECK_HELP)))]
-pub(in crate::cli) struct MirrorFlags {
+pub struct MirrorFlags {
     /// The folder whose keys become files.
     #[arg(value_name = "PREFIX")]
     prefix: String,
@@ -114,7 +114,7 @@ fn default_mode(connection: &ClusterFlags) -> u32 {
     files::default_mode()
 }
 
-pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
+pub(crate) async fn run(mut flags: MirrorFlags) -> CommandResult {
     super::refuse_on_windows("conclave mirror")?;
     let _copies = flags.connection.credentials.copy_pipes()?;
     let level = std::mem::replace(&mut flags.connection.level, ReadLevel::Consistent);

@@ -24,7 +24,7 @@ use super::notices::Notices;
 use super::say;
 use super::supervise::Supervised;
 
-pub(super) use service_check::ServiceCheck;
+pub(crate) use service_check::ServiceCheck;
 
 /// Longest time that the command waits for its key. An election is shorter.
 const START_WAIT: Duration = Duration::from_secs(3);
@@ -36,14 +36,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const MAX_EARLIER_LEASES: usize = 8;
 
 /// What `conclave hold` stores.
-pub(super) struct KeyToHold {
-    pub(super) key: String,
-    pub(super) value: Vec<u8>,
-    pub(super) content_type: Option<String>,
+pub(crate) struct KeyToHold {
+    pub(crate) key: String,
+    pub(crate) value: Vec<u8>,
+    pub(crate) content_type: Option<String>,
 }
 
 impl KeyToHold {
-    pub(super) fn put(&self, lease: &HeldLease) -> WriteRequest {
+    pub(crate) fn put(&self, lease: &HeldLease) -> WriteRequest {
         let put = lease.put(&self.key, self.value.clone());
         match &self.content_type {
             Some(content_type) => put.content_type(content_type),
@@ -53,7 +53,7 @@ impl KeyToHold {
 }
 
 /// A key that a background task keeps stored.
-pub(super) struct Registration {
+pub(crate) struct Registration {
     /// `None` until the key has been stored or refused. A refusal is final. The task's end closes
     /// the channel.
     outcome: watch::Receiver<Option<Result<()>>>,
@@ -66,7 +66,7 @@ pub(super) struct Registration {
 }
 
 impl Registration {
-    pub(super) fn start(
+    pub(crate) fn start(
         cluster: Conclave,
         entry: KeyToHold,
         ttl: Duration,
@@ -112,7 +112,7 @@ impl Registration {
     }
 
     /// Waits until the key is stored, but only briefly. Fails if the cluster refuses it in that time.
-    pub(super) async fn first_attempt(&self) -> Result<()> {
+    pub(crate) async fn first_attempt(&self) -> Result<()> {
         let mut outcome = self.outcome.clone();
         drop(tokio::time::timeout(START_WAIT, outcome.wait_for(Option::is_some)).await);
         if self.outcome.borrow().is_none() {
@@ -128,7 +128,7 @@ impl Registration {
     }
 
     /// Returns the error that has ended this registration.
-    pub(super) fn refusal(&self) -> Option<Error> {
+    pub(crate) fn refusal(&self) -> Option<Error> {
         let outcome = self.outcome.borrow().clone();
         outcome?.err()
     }
@@ -426,6 +426,6 @@ async fn grant(cluster: &Conclave, ttl: Duration, notices: &Notices) -> Result<H
 }
 
 /// Returns true if a write was refused because a surrounding lock is lost.
-pub(super) fn is_lock_lost(error: &Error) -> bool {
+pub(crate) fn is_lock_lost(error: &Error) -> bool {
     matches!(error.code(), Some("lock_not_held" | "token_superseded"))
 }

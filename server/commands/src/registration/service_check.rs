@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::cli::client::check::Check;
-use crate::cli::client::say;
+use crate::check::Check;
+use crate::say;
 
 /// Pause before each check until the first success.
 const STARTING_PAUSE: Duration = Duration::from_millis(250);
@@ -23,10 +23,10 @@ enum CheckOutput {
     Hidden,
 }
 
-pub(in crate::cli::client) struct ServiceCheck {
-    pub(in crate::cli::client) check: Check,
-    pub(in crate::cli::client) key: String,
-    pub(in crate::cli::client) value: OsString,
+pub(crate) struct ServiceCheck {
+    pub(crate) check: Check,
+    pub(crate) key: String,
+    pub(crate) value: OsString,
 }
 
 impl ServiceCheck {

@@ -8,7 +8,7 @@ use conclave_shared::plan::source::is_content_type;
 
 use super::error::SourceError;
 use super::{SourceKeys, SourceValue, memory};
-use crate::cli::client::key_name;
+use crate::key_name;
 
 /// Largest source file, and most bytes of all names and values. A plan is made in memory.
 pub(super) const SOURCE_BYTES: usize = 512 << 20;
@@ -233,7 +233,7 @@ impl<'a> KeyCollector<'a> {
         } else if self.doubled_names == self.keys.len() && !folder.is_empty() {
             self.warnings.push(format!(
                 "all keys go below `{folder}{folder}`; to avoid that, add {}",
-                crate::util::shell::flag("--source-folder", folder)
+                conclave_base::util::shell::flag("--source-folder", folder)
             ));
         }
         let keys = SourceKeys {

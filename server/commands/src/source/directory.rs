@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use conclave_base::platform::files;
 use conclave_shared::limits;
 use walkdir::{DirEntry, WalkDir};
 
 use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
 use super::ignored::{GIT, IgnoredPaths};
 use super::{SourceValue, invalid};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform::files;
+use crate::tool::{Status, ToolError};
 
 /// In a Kubernetes volume, the visible names lead through this link into a directory `..DATE`.
 const VOLUME_LINK: &str = "..data";

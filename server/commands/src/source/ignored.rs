@@ -5,9 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use conclave_base::platform;
+use conclave_base::util::text::escape_controls;
+
 use super::collector::KeyCollector;
-use crate::platform;
-use crate::util::text::escape_controls;
 
 pub(super) const GIT: &str = ".git";
 

@@ -4,8 +4,9 @@
 use std::hint::black_box;
 use std::io::{self, ErrorKind, Read};
 
+use conclave_base::platform;
+
 use super::error::SourceError;
-use crate::platform;
 
 pub(super) const NO_MEMORY: &str =
     "the source is too large for the memory that this process may use; split it by folder";

@@ -22,6 +22,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use conclave_base::platform;
 use conclave_shared::limits;
 use conclave_shared::plan::export::ExportFormat;
 use conclave_shared::plan::source::SourceValue;
@@ -36,15 +37,14 @@ use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
 use super::keys::open_input;
 use super::{import, key_name, say};
-use crate::cli::client::tool::{Status, ToolError};
-use crate::platform;
+use crate::tool::{Status, ToolError};
 
 const READ_BACKUP: &str = ", or read a backup with `conclave export --backup`";
 const STORE_WHOLE: &str =
     "; to store the file whole, use `conclave put KEY --file FILE`, or apply its directory";
 
 #[derive(Debug, Default, Args)]
-pub(super) struct SourceFlags {
+pub(crate) struct SourceFlags {
     /// The format of a source file [default: by its ending, else JSON or an export].
     #[arg(long, value_name = "FORMAT", requires = "source")]
     format: Option<SourceFormat>,
@@ -58,23 +58,23 @@ pub(super) struct SourceFlags {
 
 /// A source's values, by their whole names in the target folder.
 #[derive(Debug)]
-pub(super) struct SourceKeys {
+pub(crate) struct SourceKeys {
     values: BTreeMap<Vec<u8>, SourceValue>,
     /// The keys of the files and directories that were left out. What is stored there stays as it is.
     spared: Vec<Vec<u8>>,
     /// The keys and paths of the files and directories that git ignores.
     ignored: Vec<(Vec<u8>, PathBuf)>,
     /// The directory whose files are the values, if the source is one.
-    pub(super) directory: Option<PathBuf>,
+    pub(crate) directory: Option<PathBuf>,
 }
 
 impl SourceKeys {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.values.keys().all(|key| is_reserved(key))
     }
 
     /// Gives each value without a type that of the `current` key, or else a default.
-    pub(super) fn into_wanted(self, current: &KeySet) -> Result<KeySet, ToolError> {
+    pub(crate) fn into_wanted(self, current: &KeySet) -> Result<KeySet, ToolError> {
         self.refuse_ignored_keys(current)?;
         let typed = self.values.into_iter().map(|(key, value)| {
             let value = value.into_wanted(current.get(&key));
@@ -117,7 +117,7 @@ impl SourceKeys {
 }
 
 /// Reads the keys that a source has for `folder`. The path `-` is standard input. Blocks.
-pub(super) fn read(
+pub(crate) fn read(
     path: &Path,
     flags: &SourceFlags,
     folder: &str,

@@ -7,17 +7,18 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+
 use super::Events;
 use super::trimmed::FLOOR_DELAY;
-use crate::runtime::clock;
 
 /// The wall time of the latest write, and when this process applied or loaded that write.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct AgeClock(Option<(u64, Instant)>);
+pub(crate) struct AgeClock(Option<(u64, Instant)>);
 
 impl AgeClock {
     /// Notes the wall time of the newest change.
-    pub fn note_write(&mut self, wall_ms: u64, now: Instant) {
+    pub(crate) fn note_write(&mut self, wall_ms: u64, now: Instant) {
         // A change of the members repeats the time of the last command, or has none.
         if wall_ms > 0 && self.0.is_none_or(|(latest_ms, _)| latest_ms != wall_ms) {
             self.0 = Some((wall_ms, now));
@@ -26,7 +27,7 @@ impl AgeClock {
 
     /// Returns the wall time before which a change is older than `age`; 0 before the first write.
     #[must_use]
-    pub fn cutoff_ms(&self, age: Duration) -> u64 {
+    pub(crate) fn cutoff_ms(&self, age: Duration) -> u64 {
         let present_ms = self.present_ms(clock::wall_ms(), clock::now());
         present_ms.saturating_sub(clock::millis(age))
     }
@@ -43,7 +44,7 @@ impl AgeClock {
 impl Events {
     /// Hides older changes from new readers, also while the archive is disabled or has no room to
     /// work. Later calls are ignored.
-    pub fn limit_age(&self, age: Duration) {
+    pub(crate) fn limit_age(&self, age: Duration) {
         self.0.max_age.get_or_init(|| age.max(FLOOR_DELAY));
     }
 

@@ -16,7 +16,7 @@ pub(super) struct ErasedRevisions {
 impl Events {
     /// Hides the changes up to a revision. Must precede the publishing of any later change, so that the
     /// archive keeps the two apart.
-    pub fn hide_erased(&self, revision: u64) {
+    pub(crate) fn hide_erased(&self, revision: u64) {
         if let Some(archive) = self.0.archive.get() {
             archive.hide_erased(revision);
         }
@@ -25,12 +25,12 @@ impl Events {
 
     /// Returns the last erased revision, or 0. The state at that revision can still be read.
     #[must_use]
-    pub fn erased(&self) -> u64 {
+    pub(crate) fn erased(&self) -> u64 {
         self.0.erased.hidden.load(Ordering::Acquire)
     }
 
     /// Takes the changes up to an erased revision from the open streams too.
-    pub fn drop_erased(&self, revision: u64) {
+    pub(crate) fn drop_erased(&self, revision: u64) {
         let mut ring = self.0.ring.write();
         self.0.erased.dropped.fetch_max(revision, Ordering::AcqRel);
         ring.drop_upto(revision);
@@ -48,7 +48,7 @@ impl Events {
     /// # Errors
     ///
     /// Some of them remain. The call can be repeated.
-    pub fn delete_erased(&self) -> io::Result<()> {
+    pub(crate) fn delete_erased(&self) -> io::Result<()> {
         let archive = self.0.archive.get();
         archive.map_or(Ok(()), |archive| archive.delete_erased())
     }

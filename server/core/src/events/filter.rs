@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use conclave_state::{Change, Span};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::NameRange;
-use crate::state::{Change, Span};
 
 /// Kinds of changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl ChangeKind {
 
     /// Returns the kind's bit in a set of kinds. The index of history stores such sets.
     #[must_use]
-    pub const fn bit(self) -> u8 {
+    pub(crate) const fn bit(self) -> u8 {
         1 << self as u8
     }
 }
@@ -106,13 +106,13 @@ impl Filter {
 
     /// Returns sorted, disjoint ranges that contain the [name](Change::name) of every match.
     #[must_use]
-    pub fn ranges(&self) -> &[NameRange] {
+    pub(crate) fn ranges(&self) -> &[NameRange] {
         &self.ranges
     }
 
     /// Returns the [bits](ChangeKind::bit) of the kinds.
     #[must_use]
-    pub const fn kinds(&self) -> u8 {
+    pub(crate) const fn kinds(&self) -> u8 {
         self.kinds
     }
 

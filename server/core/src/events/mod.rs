@@ -33,23 +33,23 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_state::{ChangeSet, Record};
 use tokio::sync::{Notify, Semaphore};
 
 use crate::raft::timeouts::HISTORY_WAIT;
-use crate::runtime::{self, clock};
-use crate::state::{ChangeSet, Record};
 
-pub use age::AgeClock;
+pub(crate) use age::AgeClock;
 pub use filter::{ChangeKind, Filter};
-pub use name_range::{NameRange, RangeEnd};
-pub use past::{
-    ChangeLocation, FetchReplaced, PastKeys, PastRecord, ReplacedQuery, ReplacedRecords,
-    ReplacedWindow,
+pub(crate) use name_range::{NameRange, RangeEnd};
+pub use past::PastKeys;
+pub(crate) use past::{
+    ChangeLocation, FetchReplaced, PastRecord, ReplacedQuery, ReplacedRecords, ReplacedWindow,
 };
 pub use ring::{Rendering, RingEntry};
-pub use search::{ChangeSearch, MissingChanges};
+pub(crate) use search::{ChangeSearch, MissingChanges};
 pub use selection::Selection;
-pub use subscriptions::{Subscription, WokenWatches};
+pub(crate) use subscriptions::{Subscription, WokenWatches};
 
 use ring::Ring;
 use selection::Selections;
@@ -135,7 +135,7 @@ pub enum EventBatch {
 
 /// The newest changes, for inclusion in a snapshot: every change after `floor`.
 #[derive(Debug, Default)]
-pub struct Tail {
+pub(crate) struct Tail {
     pub floor: u64,
     pub entries: Vec<Arc<RingEntry>>,
 }
@@ -182,7 +182,6 @@ impl std::fmt::Debug for Events {
 }
 
 /// For the simulation.
-#[cfg(feature = "simulation")]
 impl Events {
     /// Limits the ring to `most` entries, so that resume points expire within a short run.
     #[must_use]
@@ -230,7 +229,7 @@ impl Events {
     }
 
     /// Waits until the archive has made room in the ring. Disables the archive on timeout.
-    pub async fn wait_for_archive(&self) {
+    pub(crate) async fn wait_for_archive(&self) {
         let room = self.wait_while(|ring| ring.is_overfull(self.taken()));
         if runtime::timeout(HISTORY_WAIT, room).await.is_err() {
             if let Some(archive) = self.0.archive.get() {
@@ -241,13 +240,13 @@ impl Events {
     }
 
     /// Waits until the ring is within its usual limits. Returns false after a short timeout.
-    pub async fn pause_for_archive(&self) -> bool {
+    pub(crate) async fn pause_for_archive(&self) -> bool {
         let room = self.wait_while(Ring::is_above_limits);
         runtime::timeout(ARCHIVE_PAUSE, room).await.is_ok()
     }
 
     /// Waits until the archive has every change up to a log index, or is disabled.
-    pub async fn archived(&self, index: u64) {
+    pub(crate) async fn archived(&self, index: u64) {
         self.wait_while(|ring| {
             self.taken()
                 .is_some_and(|taken| taken < index.min(ring.last()))
@@ -292,7 +291,7 @@ impl Events {
     /// single revision larger than `TAIL_BYTES`, which a snapshot does not store; after a crash,
     /// history may then report a gap. Leaves out erased changes, and those above the age limit.
     #[must_use]
-    pub fn tail(&self) -> Tail {
+    pub(crate) fn tail(&self) -> Tail {
         // Without a working archive, only the size limit applies.
         let taken = self.taken().unwrap_or(u64::MAX);
         let hidden = self.expired().max(self.erased());
@@ -318,7 +317,7 @@ impl Events {
     }
 
     /// Syncs the archive before the log is purged. Disables the archive on failure. Blocks.
-    pub fn sync_archive(&self) {
+    pub(crate) fn sync_archive(&self) {
         if let Some(archive) = self.0.archive.get()
             && let Err(error) = archive.sync()
         {
@@ -343,7 +342,11 @@ impl Events {
     /// Also returns the ring's floor, the revision after which it has every change. After a reset
     /// from a snapshot the floor may be above `revision`: then there is a gap, and the list may be
     /// empty.
-    pub async fn wait_after(&self, revision: u64, bytes: usize) -> (u64, Vec<Arc<RingEntry>>) {
+    pub(crate) async fn wait_after(
+        &self,
+        revision: u64,
+        bytes: usize,
+    ) -> (u64, Vec<Arc<RingEntry>>) {
         loop {
             let published = self.0.published.notified();
             {
@@ -359,12 +362,12 @@ impl Events {
 
     /// Returns the revision of the newest change.
     #[must_use]
-    pub fn last_change(&self) -> u64 {
+    pub(crate) fn last_change(&self) -> u64 {
         self.0.ring.read().last()
     }
 
     /// Evicts entries after the archive has advanced or was disabled.
-    pub fn make_room(&self) {
+    pub(crate) fn make_room(&self) {
         if let Some(archive) = self.0.archive.get() {
             self.0.trimmed.lock().raise(archive.floor(), clock::now());
         }

@@ -1,9 +1,8 @@
 //! Ranges of key and lock names, as the index of watches and the index of history use them.
 
 use bytes::Bytes;
+use conclave_state::Span;
 use serde::{Deserialize, Serialize};
-
-use crate::state::Span;
 
 /// The names from `start` on, in byte order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,7 +27,7 @@ impl RangeEnd {
     }
 
     #[must_use]
-    pub fn is_above(&self, name: &[u8]) -> bool {
+    pub(crate) fn is_above(&self, name: &[u8]) -> bool {
         match self {
             Self::Before(end) => name < &end[..],
             Self::Open => true,
@@ -59,7 +58,7 @@ impl NameRange {
     }
 
     #[must_use]
-    pub fn starts_above(&self, name: &[u8]) -> bool {
+    pub(crate) fn starts_above(&self, name: &[u8]) -> bool {
         name < &self.start[..]
     }
 

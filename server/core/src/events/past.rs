@@ -13,11 +13,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_state::{Key, KeySource, Record, Span, State};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{Archive, ChangeSearch, Events, MissingChanges, NameRange, RangeEnd, RingEntry};
-use crate::state::{Key, KeySource, Record, Span, State};
 
 /// Number of records in the first window, which is enough for a page, and in the later ones.
 const WINDOW_KEYS: [usize; 2] = if cfg!(test) {
@@ -47,8 +47,8 @@ pub(super) struct PastCount {
 pub struct ChangeLocation {
     pub segment: u64,
     /// The offset of the change set in the segment, and the size of its fields before the changes.
-    pub set_offset: u64,
-    pub head_bytes: u32,
+    pub(crate) set_offset: u64,
+    pub(crate) head_bytes: u32,
     /// The offset of the change in its set, and its size.
     pub offset: u32,
     pub bytes: u32,
@@ -93,7 +93,7 @@ impl ReplacedRecords {
 
     /// Returns the result of [`Self::of_key`].
     #[must_use]
-    pub fn into_record(mut self) -> Option<PastRecord<'static>> {
+    pub(crate) fn into_record(mut self) -> Option<PastRecord<'static>> {
         self.records.pop().map(|(_, record)| record)
     }
 
@@ -124,7 +124,7 @@ impl ReplacedRecords {
     }
 
     /// Adds the records that changes in memory have replaced.
-    pub fn add_entries(&mut self, entries: &[Arc<RingEntry>], upto: u64) {
+    pub(crate) fn add_entries(&mut self, entries: &[Arc<RingEntry>], upto: u64) {
         let range = self.range.clone();
         for entry in entries.iter().filter(|entry| entry.revision() <= upto) {
             for change in entry.in_range(&range).filter_map(|(_, it)| it.of_key()) {
@@ -157,7 +157,7 @@ pub struct ReplacedWindow {
 }
 
 /// Runs a query on another member. Blocks.
-pub type FetchReplaced = dyn Fn(ReplacedQuery) -> Option<ReplacedWindow>;
+pub(crate) type FetchReplaced = dyn Fn(ReplacedQuery) -> Option<ReplacedWindow>;
 
 /// All replaced records of a range, in key order.
 struct PastWindow {
@@ -216,7 +216,7 @@ impl Events {
     /// # Errors
     ///
     /// As [`Self::read_past`].
-    pub fn replaced_window(
+    pub(crate) fn replaced_window(
         &self,
         state: &State,
         query: &ReplacedQuery,

@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
+use conclave_state::{Change, ChangeSet};
 
 use super::{AgeClock, Filter, NameRange};
-use crate::state::{Change, ChangeSet};
 
 /// Size limit of the ring, bytes; the newest entry always stays.
 const BYTES: usize = 8 << 20;

@@ -5,10 +5,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
+use conclave_base::runtime;
+use conclave_state::Span;
+
 use super::ring::Ring;
 use super::{Archive, Events, Filter, RingEntry, Selection};
-use crate::runtime;
-use crate::state::Span;
 
 /// Scanning more entries of the ring costs more than a look-up in the archive.
 const SCANNED_ENTRIES: usize = 1_024;
@@ -70,7 +71,7 @@ impl ChangeSearch {
 
     /// Returns true if another revision of this size fits.
     #[must_use]
-    pub const fn has_room(&self, bytes: usize) -> bool {
+    pub(crate) const fn has_room(&self, bytes: usize) -> bool {
         self.found.is_empty() || (self.found.len() < self.max_entries && bytes <= self.free_bytes)
     }
 
@@ -79,7 +80,7 @@ impl ChangeSearch {
     /// # Errors
     ///
     /// The revision is a restore that skipped the resume point.
-    pub fn examine(&mut self, entry: &Arc<RingEntry>) -> Result<bool, MissingChanges> {
+    pub(crate) fn examine(&mut self, entry: &Arc<RingEntry>) -> Result<bool, MissingChanges> {
         let revision = entry.revision();
         if entry.set().skips(self.after) {
             return Err(MissingChanges::Gone { oldest: revision });
@@ -104,7 +105,7 @@ impl Events {
     /// # Errors
     ///
     /// A restore has skipped the resume point.
-    pub fn search_recent(&self, search: &mut ChangeSearch) -> Result<bool, MissingChanges> {
+    pub(crate) fn search_recent(&self, search: &mut ChangeSearch) -> Result<bool, MissingChanges> {
         self.search_ring(&self.0.ring.read(), search)
     }
 
@@ -150,7 +151,7 @@ impl Events {
     /// # Errors
     ///
     /// Neither the archive nor the ring has the changes.
-    pub async fn search_archive(
+    pub(crate) async fn search_archive(
         &self,
         mut search: ChangeSearch,
     ) -> Result<ChangeSearch, MissingChanges> {
@@ -181,7 +182,7 @@ impl Events {
     /// # Errors
     ///
     /// As [`Self::search_archive`].
-    pub async fn select(
+    pub(crate) async fn select(
         &self,
         mut search: ChangeSearch,
         before: Option<Instant>,
@@ -203,7 +204,7 @@ impl Events {
 
     /// If a restore skipped `revision`, returns the revision of that restore. An unreadable
     /// archive is left for the next read to report.
-    pub async fn after_restore(&self, revision: u64) -> Option<u64> {
+    pub(crate) async fn after_restore(&self, revision: u64) -> Option<u64> {
         if !(self.oldest()..self.applied()).contains(&revision) {
             return None;
         }

@@ -43,7 +43,7 @@ impl Selection {
 
     /// Returns the resume point at which the search began.
     #[must_use]
-    pub const fn after(&self) -> u64 {
+    pub(crate) const fn after(&self) -> u64 {
         self.after
     }
 
@@ -60,7 +60,7 @@ impl Selection {
 
     /// Returns the last revision examined, matching or not: the reader's next resume point.
     #[must_use]
-    pub const fn resume_point(&self) -> u64 {
+    pub(crate) const fn resume_point(&self) -> u64 {
         self.search.after
     }
 

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_state::ChangeSet;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::range_tree::RangeTree;
 use super::{ChangeKind, Events, Filter, NameRange};
-use crate::state::ChangeSet;
 
 /// Woken watches are counted per period of this length.
 const ACTIVITY_PERIOD: Duration = Duration::from_secs(1);
@@ -254,13 +254,13 @@ impl Events {
 
     /// Returns the log index up to which changes have woken their watches.
     #[must_use]
-    pub fn matched_upto(&self) -> u64 {
+    pub(crate) fn matched_upto(&self) -> u64 {
         self.0.watches.lock().position
     }
 
     /// Returns the number of open watches that changes have woken recently.
     #[must_use]
-    pub fn active_watches(&self) -> usize {
+    pub(crate) fn active_watches(&self) -> usize {
         let [now, before] = self.0.watches.lock().activity.woken;
         now.max(before)
     }
@@ -269,7 +269,7 @@ impl Events {
 impl Subscription {
     /// Returns the revision up to which every matching change was read.
     #[must_use]
-    pub const fn resume_point(&self) -> u64 {
+    pub(crate) const fn resume_point(&self) -> u64 {
         self.resume_point
     }
 
@@ -289,7 +289,7 @@ impl Subscription {
 
     /// Moves the resume point past the changes that are known not to match, and returns the last
     /// revision that may match. If there is none, the watch is idle from now on.
-    pub fn unread_upto(&mut self) -> Option<u64> {
+    pub(crate) fn unread_upto(&mut self) -> Option<u64> {
         let index = &mut *self.events.0.watches.lock();
         let subscriber = index.subscribers.get_mut(&self.id)?;
         if let Some(idle_upto) = subscriber.idle_upto {

@@ -4,8 +4,9 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+
 use super::{Events, MissingChanges, Tail};
-use crate::runtime::clock;
 
 /// A client that has just listed can follow from that revision for this long, even with the
 /// smallest history.
@@ -38,7 +39,7 @@ impl DelayedFloor {
 
 impl Events {
     /// Hides the changes that were trimmed before this process started.
-    pub fn set_trimmed(&self, floor: u64) {
+    pub(crate) fn set_trimmed(&self, floor: u64) {
         self.0.trimmed.lock().floor = floor;
     }
 
@@ -52,7 +53,7 @@ impl Events {
 
     /// Returns whether the changes after a revision are in memory, trimmed or not, and not erased.
     #[must_use]
-    pub fn is_in_ring(&self, after: u64) -> bool {
+    pub(crate) fn is_in_ring(&self, after: u64) -> bool {
         self.0.ring.read().floor().max(self.erased()) <= after
     }
 
@@ -61,7 +62,7 @@ impl Events {
     /// # Errors
     ///
     /// Some of them are hidden.
-    pub fn check_not_trimmed(&self, after: u64) -> Result<(), MissingChanges> {
+    pub(crate) fn check_not_trimmed(&self, after: u64) -> Result<(), MissingChanges> {
         if after < self.trimmed() {
             return Err(self.gone());
         }
@@ -71,7 +72,7 @@ impl Events {
     /// As [`Self::tail`], without any hidden change. Raft's snapshots keep those that are young
     /// enough, for the open streams of a follower that installs one.
     #[must_use]
-    pub fn backup_tail(&self) -> Tail {
+    pub(crate) fn backup_tail(&self) -> Tail {
         let trimmed = self.trimmed();
         let mut tail = self.tail();
         tail.floor = tail.floor.max(trimmed);

@@ -8,7 +8,7 @@
 //!
 //! A pledge is persisted before it is sent, and is released only when its recipient replies that
 //! the attempt is over. So no directory is ever counted in two clusters (see
-//! `docs/architecture.md`).
+//! `docs/internals/membership.md`).
 //!
 //! This module does not find the other nodes. The caller does, from a list or through mDNS.
 

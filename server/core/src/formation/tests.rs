@@ -5,10 +5,10 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use conclave_random::{Random, rounds};
+use conclave_base::runtime::clock;
+use conclave_test_support::{Random, rounds};
 
 use super::*;
-use crate::runtime::clock;
 
 /// The simulated disk: the state that survives a crash.
 #[derive(Debug, Default)]

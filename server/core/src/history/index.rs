@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use parking_lot::RwLock;
 
 use super::flusher::{self, IndexFlusher};
-use crate::runtime::clock;
 
 /// Size of sled's cache, bytes. sled counts the stored size, and takes several times that in memory.
 const CACHE_BYTES: u64 = 2 << 20;

@@ -40,18 +40,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_state::Record;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use crate::events::{
     Archive, ChangeLocation, ChangeSearch, Events, MissingChanges, ReplacedRecords, RingEntry,
 };
-use crate::runtime;
-use crate::state::Record;
 
-pub use query::{HistoryError, Version, Versions};
+pub(crate) use query::HistoryError;
+pub use query::Versions;
 pub use scan::{ChangeCursor, ChangeQuery, ScanEnd};
-pub use trim::DiskRoom;
 
 use index::guarded;
 use store::Store;
@@ -119,8 +119,9 @@ impl Limits {
 }
 
 /// The range and size of the history.
+#[cfg(test)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stats {
+pub(crate) struct Stats {
     /// The oldest retained revision, or the next revision if the history is empty.
     pub oldest: u64,
     /// Number of retained change sets.
@@ -296,7 +297,8 @@ impl History {
     /// # Errors
     ///
     /// History was disabled, or the disk fails.
-    pub fn stats(&self) -> io::Result<Stats> {
+    #[cfg(test)]
+    pub(crate) fn stats(&self) -> io::Result<Stats> {
         self.0.stats()
     }
 
@@ -308,7 +310,7 @@ impl History {
 
     /// Returns the wall clock time of the oldest change, unless history is empty or disabled.
     #[must_use]
-    pub fn oldest_wall_ms(&self) -> Option<u64> {
+    pub(crate) fn oldest_wall_ms(&self) -> Option<u64> {
         let wall_ms = self.0.oldest_wall_ms.load(Ordering::Relaxed);
         self.taken().and((wall_ms > 0).then_some(wall_ms))
     }

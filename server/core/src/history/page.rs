@@ -16,11 +16,12 @@
 
 use std::io;
 
+use conclave_base::util::encoding;
+use conclave_state::{Change, ChangeSet};
+
 use super::index::Index;
 use super::segments::{EndOffset, SegmentOffset};
 use super::store::Store;
-use crate::state::{Change, ChangeSet};
-use crate::util::encoding;
 
 /// The store's format. At startup, format 2 is converted, and any other is replaced.
 pub(super) const FORMAT: u8 = 3;

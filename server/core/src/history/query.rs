@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use conclave_state::{Change, ChangeSet, Record};
 use serde::{Deserialize, Serialize};
 
 use super::names::PostingQuery;
@@ -11,7 +12,6 @@ use super::page::{self, HistoryPage, damaged};
 use super::store::Store;
 use super::{History, HistoryInner};
 use crate::events::{ChangeKind, MissingChanges, NameRange, RingEntry};
-use crate::state::{Change, ChangeSet, Record};
 
 /// Maximum total size of the values in one response. A single version may exceed it.
 const ANSWER_BYTES: usize = 8 << 20;
@@ -106,7 +106,7 @@ impl History {
     /// # Errors
     ///
     /// `Gone`, `Behind`, or `Failed`.
-    pub fn value_at(
+    pub(crate) fn value_at(
         &self,
         key: &[u8],
         current: Option<&Arc<Record>>,
@@ -132,7 +132,7 @@ impl History {
     /// # Errors
     ///
     /// `Gone`, `TooFar`, or `Failed`.
-    pub fn revision_at(&self, wall_ms: u64) -> Result<u64, HistoryError> {
+    pub(crate) fn revision_at(&self, wall_ms: u64) -> Result<u64, HistoryError> {
         self.0.walk((&[], PAGES), |walk| walk.revision_at(wall_ms))
     }
 }

@@ -5,15 +5,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use conclave_base::platform::files;
+use conclave_base::runtime::clock;
+use conclave_base::util::floor_file;
+
 use super::index::{Index, guarded};
 use super::page::{self, PageRecord, damaged};
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, Limits};
 use crate::events::AgeClock;
-use crate::platform::files;
-use crate::runtime::clock;
-use crate::util::floor_file;
 
 /// Marker file: damage was detected at run time.
 pub(super) const DAMAGED_MARKER: &str = "damaged";

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::{ControlFlow, RangeInclusive};
 
+use conclave_state::{Change, ChangeSet};
 use serde::{Deserialize, Serialize};
 
 use super::names::PostingQuery;
@@ -11,7 +12,6 @@ use super::page;
 use super::store::Store;
 use super::{History, HistoryError};
 use crate::events::Filter;
-use crate::state::{Change, ChangeSet};
 
 /// Maximum number of changes that one scan compares.
 const SCANNED_CHANGES: usize = 50_000;

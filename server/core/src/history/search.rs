@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use conclave_state::Record;
+
 use super::HistoryInner;
 use super::names::{self, Posting, PostingQuery};
 use super::page::{self, damaged};
@@ -10,7 +12,6 @@ use super::store::Store;
 use crate::events::{
     ChangeLocation, ChangeSearch, MissingChanges, PastRecord, ReplacedRecords, RingEntry,
 };
-use crate::state::Record;
 
 /// Runs and pages that one search looks at before other readers get their turn.
 const SEARCH_STEPS: usize = 128;

@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_base::platform::files::{self, FileExt as _};
 use parking_lot::{Mutex, RwLock};
 
 use super::page::damaged;
-use crate::platform::files::{self, FileExt as _};
 
 /// The location of a page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

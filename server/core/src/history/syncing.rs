@@ -5,11 +5,12 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_base::util::bulk_sync::SYNC_STEP_BYTES;
+
 use super::segments::EndOffset;
 use super::{History, HistoryInner, ROOM, page};
 use crate::events::Archive as _;
-use crate::runtime;
-use crate::util::bulk_sync::SYNC_STEP_BYTES;
 
 /// Time from a change to its sync, unless a step's worth of pages is stored sooner.
 const SYNC_DELAY: Duration = Duration::from_secs(2);

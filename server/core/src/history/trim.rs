@@ -8,14 +8,15 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::util::floor_file;
+
 use super::index::Index;
 use super::page::{self, PageRecord};
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, HistoryInner};
-use crate::util::floor_file;
 
-pub use crate::util::disk_room::DiskRoom;
+use conclave_base::util::disk_room::DiskRoom;
 
 /// Maximum pages dropped in one step, and index entries removed: more than a write adds, but too few
 /// to delay the next write.
@@ -67,7 +68,7 @@ impl History {
     }
 
     /// Trims every change that is archived. Blocks.
-    pub fn trim_all(&self) {
+    pub(crate) fn trim_all(&self) {
         let mut writer = self.0.writer.lock();
         // A failure has already been logged and has disabled history.
         drop(self.0.using(|store| {

@@ -4,15 +4,16 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use conclave_base::runtime::clock;
+use conclave_state::ChangeSet;
+
 use super::index::Index;
 use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
 use super::trim::TrimBacklog;
-use super::{HistoryInner, PULL_BYTES, Stats};
+use super::{HistoryInner, PULL_BYTES};
 use crate::events::{AgeClock, RingEntry};
-use crate::runtime::clock;
-use crate::state::ChangeSet;
 
 /// State that only the writing task uses.
 #[derive(Debug, Default)]
@@ -171,9 +172,10 @@ impl HistoryInner {
     }
 
     /// Returns the range and size of the history.
-    pub(super) fn stats(&self) -> io::Result<Stats> {
+    #[cfg(test)]
+    pub(super) fn stats(&self) -> io::Result<super::Stats> {
         let revisions = self.writer.lock().kept().revisions;
-        Ok(Stats {
+        Ok(super::Stats {
             oldest: self.floor() + 1,
             revisions,
             bytes: self.using(Store::size)?,

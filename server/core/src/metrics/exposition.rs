@@ -363,7 +363,7 @@ impl Scrape {
 
     fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let expires = *self.metrics.0.certificate_expires.lock();
-        let now = crate::runtime::clock::wall_ms() / 1_000;
+        let now = conclave_base::runtime::clock::wall_ms() / 1_000;
         page.gauge(&CERTIFICATE, expires.map(|time| time.saturating_sub(now)))?;
         let tokens = self.serving.token_seconds_left.iter();
         page.gauges(&TOKEN, "name", tokens.map(|(name, left)| (&**name, *left)))?;

@@ -28,13 +28,13 @@ use conclave_shared::api::login::{LoginRule, LoginStatus};
 use conclave_shared::{ErrorCode, MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
 
-use crate::runtime::clock;
+use conclave_base::runtime::clock;
 use histogram::{Latencies, Sizes};
 use requests::RequestCounters;
 use series::{CounterSample, Cumulative, SampleRing, Window};
 
 pub use exposition::{CONTENT_TYPE, ServingFigures};
-pub use pending_write::PendingWrite;
+pub(crate) use pending_write::PendingWrite;
 pub use requested_wait::RequestedWait;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
 
@@ -47,7 +47,7 @@ pub const ACCESS_REFUSALS: [ErrorCode; 3] = [
 
 /// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ProposalResult {
+pub(crate) enum ProposalResult {
     /// Committed and applied, even if the state machine then refused the command.
     Committed,
     /// Refused before it was appended to the log.
@@ -180,7 +180,7 @@ impl Metrics {
     }
 
     /// Counts a proposal. `duration` is recorded only if the proposal was committed.
-    pub fn proposed(&self, outcome: ProposalResult, duration: Duration) {
+    pub(crate) fn proposed(&self, outcome: ProposalResult, duration: Duration) {
         self.0.proposals[outcome as usize].fetch_add(1, Ordering::Relaxed);
         if outcome == ProposalResult::Committed {
             self.0.commit.record(duration);
@@ -188,7 +188,7 @@ impl Metrics {
     }
 
     /// Counts a batch of proposals handed to Raft.
-    pub fn batch(&self, proposals: usize) {
+    pub(crate) fn batch(&self, proposals: usize) {
         self.0.batches.record(proposals);
     }
 
@@ -204,7 +204,7 @@ impl Metrics {
     }
 
     /// Counts a new leader or term.
-    pub fn leader_changed(&self) {
+    pub(crate) fn leader_changed(&self) {
         self.0.leader_changes.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -230,7 +230,7 @@ impl Metrics {
     }
 
     /// Records how many voters this leader cannot reach.
-    pub fn dead_voters(&self, count: usize) {
+    pub(crate) fn dead_voters(&self, count: usize) {
         let count = count as u64;
         self.0.dead_voters.store(count, Ordering::Relaxed);
     }
@@ -275,14 +275,14 @@ impl Metrics {
     }
 
     /// Annotates every chart at the current time with `text`, a one-line description.
-    pub fn mark(&self, kind: MarkKind, text: String) {
+    pub(crate) fn mark(&self, kind: MarkKind, text: String) {
         let at = clock::since(self.0.started);
         self.0.series.lock().mark(at, kind, text);
     }
 
     /// Counts a watcher of changes until the result is dropped.
     #[must_use]
-    pub fn watcher(&self) -> WatcherGauge {
+    pub(crate) fn watcher(&self) -> WatcherGauge {
         self.0.watchers.fetch_add(1, Ordering::Relaxed);
         WatcherGauge(self.clone())
     }
@@ -290,7 +290,7 @@ impl Metrics {
 
 /// Counts as one watcher until dropped.
 #[derive(Debug)]
-pub struct WatcherGauge(Metrics);
+pub(crate) struct WatcherGauge(Metrics);
 
 impl Drop for WatcherGauge {
     fn drop(&mut self) {
@@ -302,19 +302,19 @@ impl Drop for WatcherGauge {
 impl Metrics {
     /// Returns the current number of watchers.
     #[must_use]
-    pub fn watchers(&self) -> u64 {
+    pub(crate) fn watchers(&self) -> u64 {
         self.0.watchers.load(Ordering::Relaxed)
     }
 
     /// Returns the validity of [`Self::certificate`].
     #[must_use]
-    pub fn certificate_validity(&self) -> Option<CertificateValidity> {
+    pub(crate) fn certificate_validity(&self) -> Option<CertificateValidity> {
         *self.0.certificate_validity.lock()
     }
 
     /// Returns the error of [`Self::certificate`].
     #[must_use]
-    pub fn certificate_error(&self) -> Option<String> {
+    pub(crate) fn certificate_error(&self) -> Option<String> {
         self.0.certificate_error.lock().clone()
     }
 

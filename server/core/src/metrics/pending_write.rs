@@ -4,27 +4,28 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+
 use super::Metrics;
-use crate::runtime::clock;
 
 /// A write that is cancelled sooner is not counted, because the node was not slow.
 const LEAST_WAIT: Duration = Duration::from_millis(500);
 
 /// Counts as abandoned if it is dropped before [`Self::finish`].
 #[derive(Debug)]
-pub struct PendingWrite<'a> {
+pub(crate) struct PendingWrite<'a> {
     metrics: &'a Metrics,
     began: Option<Instant>,
 }
 
 impl<'a> PendingWrite<'a> {
     #[must_use]
-    pub fn begin(metrics: &'a Metrics) -> Self {
+    pub(crate) fn begin(metrics: &'a Metrics) -> Self {
         let began = Some(clock::now());
         Self { metrics, began }
     }
 
-    pub fn finish(mut self) {
+    pub(crate) fn finish(mut self) {
         self.began = None;
     }
 }

@@ -1,6 +1,6 @@
 //! Process statistics; `None` where they are unavailable.
 
-pub(super) use crate::platform::open_files as open_fds;
+pub(super) use conclave_base::platform::open_files as open_fds;
 
 /// Returns the resident memory, bytes.
 pub(super) fn resident_bytes() -> Option<u64> {

@@ -3,9 +3,8 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use futures::FutureExt as _;
-
-use crate::runtime::clock;
 
 tokio::task_local! {
     static WAITED: Cell<Duration>;
@@ -22,7 +21,7 @@ impl RequestedWait {
     }
 
     /// Counts nothing, because the time was a delay.
-    pub fn discard(mut self) {
+    pub(crate) fn discard(mut self) {
         self.0 = clock::now();
     }
 

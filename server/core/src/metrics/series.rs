@@ -188,7 +188,7 @@ impl SampleRing {
             (name.as_str().to_owned(), points)
         });
         let marks = self.marks.iter().map(|(at, kind, text)| Mark {
-            time_ms: origin_ms + crate::runtime::clock::millis(*at),
+            time_ms: origin_ms + conclave_base::runtime::clock::millis(*at),
             kind: *kind,
             text: text.clone(),
         });

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, Task, clock};
+
 use super::Node;
 use super::consensus::Facts;
 use super::consensus::log_purge::LogPurger;
@@ -11,7 +13,6 @@ use super::consensus::log_retention::SnapshotBacklog;
 use super::health::table;
 use super::members::tasks::LoggedMembers;
 use crate::raft::{Member, NodeId};
-use crate::runtime::{self, Task, clock};
 
 /// Interval between runs of the periodic tasks.
 const INTERVAL: Duration = Duration::from_millis(250);

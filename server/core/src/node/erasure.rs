@@ -10,12 +10,12 @@
 use std::error::Error;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::history::ErasureStatus;
 use futures::future::BoxFuture;
 
 use super::Node;
-use crate::runtime;
 
 /// Time for open streams to pass the floor, and for followers to get the log that will be purged.
 const GRACE_TIME: Duration = Duration::from_secs(5);

@@ -2,10 +2,10 @@
 
 use conclave_shared::api::cause::Cause;
 use conclave_shared::{ErrorCode, MemberAddress};
+use conclave_state::{LeaseRefusal, RequestId};
 use serde::{Deserialize, Serialize};
 
 use crate::node::Reason;
-use crate::state::{LeaseRefusal, RequestId};
 
 /// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2).
 /// This type crosses the peer protocol, so new variants must be added at the end.

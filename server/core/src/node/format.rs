@@ -7,13 +7,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_state::{CLUSTER_FORMAT, Op};
 use parking_lot::Mutex;
 
 use super::consensus::Leader;
 use super::consensus::own_term::is_state_of_term;
 use super::{LEADER_PAUSE, Node, PeerRequest, ServiceError};
-use crate::runtime;
-use crate::state::{CLUSTER_FORMAT, Op};
 
 /// Pause after a refusal of the switch. A leader of 0.9.0 asks all members at each attempt.
 const REFUSED_PAUSE: Duration = Duration::from_millis(250);

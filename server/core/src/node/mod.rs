@@ -33,20 +33,19 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
+use conclave_base::runtime::clock;
 use conclave_shared::Role;
 use conclave_shared::api::cluster::HealingStatus;
 
 use crate::metrics::Metrics;
 use crate::raft::timeouts::Timeouts;
 use crate::raft::{ClusterId, Member, RaftOptions};
-use crate::runtime::clock;
 
-pub use crate::state::StateView;
 pub use background::BackgroundTasks;
 pub use consensus::entry_lookup::EntryPresence;
 pub use consensus::round_trips::RoundTrips;
 pub use consensus::start::{ConsensusSetup, RaftStartError};
-pub use consensus::term_report::{LeaderReport, TermReport};
+pub(crate) use consensus::term_report::TermReport;
 pub use consensus::voting::{VotingMode, VotingModes};
 pub use consensus::{Consensus, links};
 pub use erasure::MultiEraser;
@@ -60,9 +59,10 @@ pub use peer::messages::{
 };
 pub use read::staleness::{Beat, BeatReceiver, BeatSender, Contact, Freshness};
 pub use reason::Reason;
+pub(crate) use types::IdStatus;
 pub use types::{
-    Answer, AnswerMeta, ApplyWait, ChangeRequest, IdStatus, JoinOutcome, JoinRequest, MemberRef,
-    NodeStamp, ReadOptions, Routing, Suspension, Timing, WriteRequest,
+    Answer, AnswerMeta, ApplyWait, ChangeRequest, JoinOutcome, JoinRequest, MemberRef, NodeStamp,
+    ReadOptions, Routing, Suspension, Timing, WriteRequest,
 };
 pub use write::disk::FullDisks;
 pub use write::memory::MemoryLimits;

@@ -7,10 +7,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
 use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep_until};
-
-use crate::runtime::{self, clock};
 
 /// Batches per `-round-trip`. Each takes up to two of the 64 requests that an append connection
 /// may have in flight: one for its entries, and one for its commit index.

@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime;
+
 use super::Node;
-use crate::runtime;
 
 /// A node is quiet after this long without a change of a key, a lock or a member.
 const QUIET_TIME: Duration = Duration::from_secs(10);

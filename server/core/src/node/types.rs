@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberAction;
+use conclave_state::{Guard, Op, RequestId};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::raft::NodeId;
-use crate::state::{Guard, Op, RequestId};
 
 /// How fresh a read must be, and how long it may wait for that.
 #[derive(Debug, Clone)]

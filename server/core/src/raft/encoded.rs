@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use conclave_state::Command;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Entry, LogId, Member, Membership, NodeId, Payload, SnapshotMeta, Vote};
-use crate::state::Command;
 
 /// A type of openraft that has an encoded form.
 pub trait Encodable: Sized {

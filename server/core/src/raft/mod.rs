@@ -4,18 +4,19 @@
 //! sent to clients. Files and peers get their [`encoded`] forms.
 
 pub mod encoded;
+mod encoded_messages;
 mod options;
 pub mod timeouts;
 
 use std::fmt;
 use std::sync::Arc;
 
+use conclave_state::{Command, Outcome};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Command, Outcome};
-
 pub(crate) use options::CAUGHT_UP_ENTRIES;
-pub use options::{RaftOptions, openraft_config};
+pub use options::RaftOptions;
+pub(crate) use options::openraft_config;
 
 /// Raft id: one per data directory, allocated by the log, never reused (invariant 10).
 pub type NodeId = u64;
@@ -46,7 +47,7 @@ openraft::declare_raft_types!(
         NodeId = NodeId,
         Node = Member,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = crate::runtime::Runtime,
+        AsyncRuntime = conclave_base::runtime::Runtime,
 );
 
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
@@ -55,7 +56,7 @@ pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub type Payload = openraft::alias::EntryPayloadOf<TypeConfig>;
 pub type Membership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
-pub type RaftBuildError = openraft::errors::RaftError<TypeConfig, openraft::ConfigError>;
+pub(crate) type RaftBuildError = openraft::errors::RaftError<TypeConfig, openraft::ConfigError>;
 
 /// The index and term that identify a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +77,7 @@ impl From<LogId> for EntryId {
 /// Returns why Raft cannot start. Of a failed disk operation, that is the I/O error alone, without
 /// openraft's internal names.
 #[must_use]
-pub fn fatal_reason(error: &RaftBuildError) -> String {
+pub(crate) fn fatal_reason(error: &RaftBuildError) -> String {
     let text = error.to_string();
     let io_type = format!("{}: ", std::any::type_name::<std::io::Error>());
     text.rsplit(&io_type).next().unwrap_or(&text).to_owned()

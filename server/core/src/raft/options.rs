@@ -71,7 +71,7 @@ impl RaftOptions {
 
     /// Time for the failover after a leader's process has died, on fast disks.
     #[must_use]
-    pub fn failover(&self) -> Duration {
+    pub(crate) fn failover(&self) -> Duration {
         self.lease() + self.election_min
     }
 
@@ -90,7 +90,7 @@ pub(crate) const CAUGHT_UP_ENTRIES: u64 = 1_000;
 /// # Errors
 ///
 /// The timeouts contradict each other.
-pub fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, String> {
+pub(crate) fn openraft_config(cluster: &str, options: &RaftOptions) -> Result<Config, String> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = Config {
         cluster_name: cluster.to_owned(),

@@ -10,25 +10,25 @@ use super::RaftOptions;
 /// The slowest sync with which a cluster must keep its leader.
 const SLOWEST_HEALTHY_SYNC: Duration = Duration::from_secs(2);
 /// A voter whose sync has run for this long may hang too, and does not count as a successor.
-pub const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
+pub(crate) const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
 /// Commits count as stalled after this long without progress, while entries are pending and a
 /// majority responds.
-pub const COMMIT_STALL: Duration = Duration::from_secs(3);
+pub(crate) const COMMIT_STALL: Duration = Duration::from_secs(3);
 /// Longest time for which entries that are still arriving at a majority excuse a lack of commits. It
 /// covers the largest transaction, sent to four voters over one link of 20 Mbit/s.
-pub const SLOWEST_APPEND: Duration = Duration::from_secs(15);
+pub(crate) const SLOWEST_APPEND: Duration = Duration::from_secs(15);
 /// Bounds of the time without progress after which a disk counts as stalled. The upper bound leaves
 /// time for an election within 10 s.
-pub const MIN_DISK_STALL: Duration = Duration::from_secs(5);
-pub const MAX_DISK_STALL: Duration = Duration::from_secs(7);
+pub(crate) const MIN_DISK_STALL: Duration = Duration::from_secs(5);
+pub(crate) const MAX_DISK_STALL: Duration = Duration::from_secs(7);
 /// Longest time that the state machine waits for a slow history before disabling it.
-pub const HISTORY_WAIT: Duration = Duration::from_secs(5);
+pub(crate) const HISTORY_WAIT: Duration = Duration::from_secs(5);
 /// Applying counts as stalled after this long without progress.
-pub const APPLY_STALL: Duration = Duration::from_secs(6);
+pub(crate) const APPLY_STALL: Duration = Duration::from_secs(6);
 /// Most time by which slow syncs extend a timeout that covers a commit.
-pub const MAX_ALLOWANCE: Duration = Duration::from_secs(10);
+pub(crate) const MAX_ALLOWANCE: Duration = Duration::from_secs(10);
 /// Longest wait for another membership change to end.
-pub const MEMBERSHIP_TURN: Duration = Duration::from_secs(10);
+pub(crate) const MEMBERSHIP_TURN: Duration = Duration::from_secs(10);
 
 /// The steps of a stop: clients of the etcd API move away, the node gives up its role, it sends
 /// its multi-master changes, and running requests end. The handover includes releasing the locks of
@@ -70,18 +70,18 @@ const _: () = {
 };
 
 /// Longest wait for one membership change to commit, on fast disks.
-pub const MEMBERSHIP_COMMIT: Duration = Duration::from_secs(10);
+pub(crate) const MEMBERSHIP_COMMIT: Duration = Duration::from_secs(10);
 
 /// Returns the longest round trip to its quorum with which a leader serves. One heartbeat is in
 /// flight to each member, so slower rounds leave almost no time in which the lease holds.
 #[must_use]
-pub fn slowest_quorum_round(lease: Duration) -> Duration {
+pub(crate) fn slowest_quorum_round(lease: Duration) -> Duration {
     lease * 3 / 4
 }
 
 /// The timeouts that depend on the round-trip time and on the present speed of the disks.
 #[derive(Debug, Clone, Copy)]
-pub struct Timeouts {
+pub(crate) struct Timeouts {
     pub options: RaftOptions,
     /// Extra time that a commit may take. Zero while all disks are fast.
     pub allowance: Duration,
@@ -96,113 +96,113 @@ impl Timeouts {
 
     /// Longest wait for a transfer's target to catch up, and then for its election to begin.
     #[must_use]
-    pub fn transfer_step(self) -> Duration {
+    pub(crate) fn transfer_step(self) -> Duration {
         self.options.election_max + self.step_allowance()
     }
 
     /// Longest wait for a leader after a transfer has started: an election timeout for the target,
     /// another for the old leader, and their elections.
     #[must_use]
-    pub fn successor(self) -> Duration {
+    pub(crate) fn successor(self) -> Duration {
         self.options.election_max * 5 / 2 + 2 * self.allowance
     }
 
     /// Longest wait for the leader's answer to a transfer.
     #[must_use]
-    pub fn forwarded_transfer(self) -> Duration {
+    pub(crate) fn forwarded_transfer(self) -> Duration {
         2 * self.successor() + self.options.election_max
     }
 
     /// How long a request is repeated while there is no leader. At the default round-trip time this
     /// ends before the client crate's 10 s, so that the client learns that nothing was applied.
     #[must_use]
-    pub fn retry(self) -> Duration {
+    pub(crate) fn retry(self) -> Duration {
         self.options.failover() + 2 * self.step_allowance()
     }
 
     /// Longest wait until a committed entry is applied. A revocation is synced first.
     #[must_use]
-    pub fn apply(self) -> Duration {
+    pub(crate) fn apply(self) -> Duration {
         self.options.failover() + self.allowance
     }
 
     /// Longest wait of a request for a node that is catching up.
     #[must_use]
-    pub fn catch_up(self) -> Duration {
+    pub(crate) fn catch_up(self) -> Duration {
         Duration::from_secs(7).max(2 * self.options.failover()) + self.allowance
     }
 
     /// Longest time in which a read learns its index: finding a leader, and reaching a quorum.
     #[must_use]
-    pub fn read(self) -> Duration {
+    pub(crate) fn read(self) -> Duration {
         self.retry().max(self.apply()) + self.options.lease()
     }
 
     /// Longest wait for a quorum of term reports, after which a read uses heartbeats.
     #[must_use]
-    pub fn term_round(self) -> Duration {
+    pub(crate) fn term_round(self) -> Duration {
         4 * self.options.round_trip
     }
 
     /// Longest wait of a leader for a new quorum round, which may follow one that is in flight.
     #[must_use]
-    pub fn quorum_round(options: &RaftOptions) -> Duration {
+    pub(crate) fn quorum_round(options: &RaftOptions) -> Duration {
         options.failover()
     }
 
     /// Longest wait for the leader's answer to a read: its quorum round, and the way there and back.
     #[must_use]
-    pub fn forwarded_read(options: &RaftOptions) -> Duration {
+    pub(crate) fn forwarded_read(options: &RaftOptions) -> Duration {
         Self::quorum_round(options) + slowest_quorum_round(options.lease())
     }
 
     /// The time that all unanswered writes together should need to commit. Further writes wait.
     /// Renewals wait that long too, so one slow disk must not extend it by much.
     #[must_use]
-    pub fn backlog(self) -> Duration {
+    pub(crate) fn backlog(self) -> Duration {
         Duration::from_millis(500).max(4 * self.options.round_trip)
             + self.allowance.min(Duration::from_secs(1))
     }
 
     /// Longest wait of a write for that backlog, after which it is refused.
     #[must_use]
-    pub fn admission(self) -> Duration {
+    pub(crate) fn admission(self) -> Duration {
         self.write() / 3
     }
 
     /// Longest wait for a commit, after which the outcome is reported as unknown.
     #[must_use]
-    pub fn write(self) -> Duration {
+    pub(crate) fn write(self) -> Duration {
         Duration::from_secs(5) + self.allowance
     }
 
     /// Longest wait for the leader's answer to a write.
     #[must_use]
-    pub fn forwarded_write(self) -> Duration {
+    pub(crate) fn forwarded_write(self) -> Duration {
         self.write() + self.options.failover()
     }
 
     /// Longest wait of a lease renewal, which may be queued behind another write.
     #[must_use]
-    pub fn renewal(self) -> Duration {
+    pub(crate) fn renewal(self) -> Duration {
         2 * (self.retry() + self.forwarded_write())
     }
 
     /// How long a membership change is repeated while the leader is changing.
     #[must_use]
-    pub fn change_retry(self) -> Duration {
+    pub(crate) fn change_retry(self) -> Duration {
         self.retry().max(Duration::from_secs(8) + self.allowance)
     }
 
     /// Longest wait for the leader's answer to a removal or a promotion.
     #[must_use]
-    pub fn forwarded_change(self) -> Duration {
+    pub(crate) fn forwarded_change(self) -> Duration {
         Duration::from_secs(22) + self.allowance
     }
 
     /// Longest wait for the leader's answer to a join, which also commits the new member's id.
     #[must_use]
-    pub fn forwarded_join(self) -> Duration {
+    pub(crate) fn forwarded_join(self) -> Duration {
         Duration::from_secs(25) + 2 * self.allowance
     }
 }

@@ -3,10 +3,9 @@
 //! A backup shares its records with the live state, so a record costs memory only once a write has
 //! replaced it. A record that several backups pin is counted for each of them.
 
+use conclave_state::{Change, ChangeSet, KeyChange, State, StateView, record_footprint};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-
-use crate::state::{Change, ChangeSet, KeyChange, State, StateView, record_footprint};
 
 /// The room that backups have even if the state is far above its capacity, bytes.
 const MIN_ROOM_BYTES: u64 = 16 << 20;

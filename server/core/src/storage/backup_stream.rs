@@ -7,6 +7,7 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 use conclave_shared::api::access::SecurityMode;
+use conclave_state::{Requests, SettledRequest, State};
 use futures::executor::block_on;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -14,7 +15,6 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{PublishedState, snapshot_file};
 use crate::events::{TAIL_BYTES, Tail};
 use crate::raft::SnapshotMeta;
-use crate::state::{Requests, SettledRequest, State};
 
 const CHUNK_BYTES: usize = 256 << 10;
 const QUEUED_CHUNKS: usize = 2;

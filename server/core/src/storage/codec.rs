@@ -6,11 +6,10 @@
 
 use std::io;
 
+use conclave_base::util::encoding;
+use conclave_state::FIRST_FORMAT;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::state::FIRST_FORMAT;
-use crate::util::encoding;
 
 /// Format of all records, except the header of a snapshot in a later data format.
 pub(super) const FORMAT: u8 = FIRST_FORMAT;
@@ -57,14 +56,14 @@ pub(super) fn invalid(message: String) -> io::Error {
 /// The cause of an `InvalidData` error for intact data that a later version has written.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct UnknownFormat(String);
+pub struct UnknownFormat(String);
 
 impl UnknownFormat {
     pub(super) fn error(message: String) -> io::Error {
         io::Error::new(io::ErrorKind::InvalidData, Self(message))
     }
 
-    pub(crate) fn is_cause_of(error: &io::Error) -> bool {
+    pub fn is_cause_of(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|cause| cause.is::<Self>())
     }
 }
@@ -81,14 +80,14 @@ pub(super) fn reworded(error: &io::Error, message: String) -> io::Error {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use conclave_state::{
+        Command, Key, KeyCondition, LockName, Op, Put, Release, RequestId, SessionId, TxnCommand,
+        TxnCondition, TxnOp,
+    };
 
     use super::*;
     use crate::raft::encoded::{Encodable, Encoded};
     use crate::raft::{LogId, Member, Membership, Payload, SnapshotMeta, Vote};
-    use crate::state::{
-        Command, Key, KeyCondition, LockName, Op, Put, Release, RequestId, SessionId, TxnCommand,
-        TxnCondition, TxnOp,
-    };
 
     fn command(op: Op) -> Command {
         Command {
@@ -108,7 +107,7 @@ mod tests {
             key: Key::try_from(key).unwrap(),
             value: Bytes::from_static(b"v"),
             content_type: "t".into(),
-            lifetime: crate::state::Lifetime::Forever,
+            lifetime: conclave_state::Lifetime::Forever,
         }
     }
 

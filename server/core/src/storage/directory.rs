@@ -4,15 +4,15 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use conclave_base::platform::files;
+use conclave_base::util::shell::flag;
+use conclave_state::{CLUSTER_FORMAT, FIRST_FORMAT};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::layout::only_own_entries;
 use crate::formation::{DirectoryId, Founder, Founding, Pledge, SeekerState};
-use crate::platform::files;
 use crate::raft::{ClusterId, Member, NodeId};
-use crate::state::{CLUSTER_FORMAT, FIRST_FORMAT};
-use crate::util::shell::flag;
 
 /// Held while an identity file is read, changed and written again.
 static CHANGING_IDENTITY: Mutex<()> = Mutex::new(());
@@ -32,8 +32,7 @@ pub enum Formation {
     Removed,
 }
 
-/// The node that a data directory belongs to. Losing the directory loses the identity (invariant 10
-/// in `docs/architecture.md`).
+/// The node that a data directory belongs to. Losing the directory loses the identity (invariant 10).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// The highest data format that the log and the snapshots may hold. A directory with a format
@@ -482,7 +481,7 @@ pub(super) fn write_durably(
 }
 
 /// Creates a directory and its parents durably.
-pub(crate) fn make_durably(path: &Path) -> io::Result<()> {
+pub fn make_durably(path: &Path) -> io::Result<()> {
     let missing = path
         .ancestors()
         .take_while(|it| !it.as_os_str().is_empty() && !it.exists());

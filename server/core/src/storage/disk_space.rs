@@ -18,12 +18,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::cluster::{DiskState, DiskStatus};
 use conclave_shared::limits;
 use fs4::{FsStats, statvfs};
 use parking_lot::Mutex;
-
-use crate::runtime::clock;
 
 /// The default reserve is the file system's size divided by this, within the byte limits below.
 const PART: u64 = 16;
@@ -225,7 +224,7 @@ impl DiskSpace {
     /// Returns whether the disk is too full for a follower to catch up. That can be so in any state,
     /// because a follower refuses the entries or the snapshot that would make its disk `full`.
     #[must_use]
-    pub fn blocks_replication(&self) -> bool {
+    pub(crate) fn blocks_replication(&self) -> bool {
         let Some(inner) = &self.0 else {
             return false;
         };

@@ -2,8 +2,9 @@
 
 use std::io;
 
+use conclave_base::runtime;
+
 use super::{Snapshots, Wal, layout};
-use crate::runtime;
 
 /// The files of one node; clones share them.
 #[derive(Debug, Clone)]

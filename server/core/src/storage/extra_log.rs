@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use conclave_base::platform;
+use conclave_base::util::disk_room::DiskRoom;
+
 use super::{DiskSpace, PublishedState, Wal};
-use crate::platform;
-use crate::util::disk_room::DiskRoom;
 
 /// A start reads every file of the log, and each stays open.
 const MAX_FILES: u64 = 512;

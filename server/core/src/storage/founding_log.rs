@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use conclave_state::{CLUSTER_FORMAT, Command, FIRST_FORMAT, Op, RequestId};
 use openraft::RaftLogReader as _;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
 use super::Storage;
 use crate::raft::{Entry, LogId, Member, NodeId, Payload};
-use crate::state::{CLUSTER_FORMAT, Command, FIRST_FORMAT, Op, RequestId};
 
 impl Storage {
     /// Writes the first entries durably, or those that a crash has left out. Returns false and

@@ -122,6 +122,10 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use bytes::Bytes;
+    use conclave_state::{
+        Command, Guard, Key, KeyCondition, LockName, Op, Put, RequestId, TxnCommand, TxnCondition,
+        TxnOp,
+    };
     use futures::stream;
     use openraft::RaftSnapshotBuilder as _;
     use openraft::entry::RaftEntry as _;
@@ -130,10 +134,6 @@ mod tests {
     use super::*;
     use crate::events::Events;
     use crate::raft::{Entry as LogEntry, Member};
-    use crate::state::{
-        Command, Guard, Key, KeyCondition, LockName, Op, Put, RequestId, TxnCommand, TxnCondition,
-        TxnOp,
-    };
     use crate::storage::StateMachine;
     use crate::storage::log::tests::file_with;
     use crate::storage::tests::{entries, id};
@@ -325,17 +325,17 @@ mod tests {
 
     #[test]
     fn no_log_entry_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("log_entry", super::log_entry);
+        conclave_test_support::fuzzing::assert_survives("log_entry", log_entry);
     }
 
     #[test]
     fn no_snapshot_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("snapshot", super::snapshot);
+        conclave_test_support::fuzzing::assert_survives("snapshot", snapshot);
     }
 
     #[test]
     fn the_seeds_are_what_this_version_writes() {
-        conclave_random::fuzzing::assert_corpus_is("log_entry", &log_seeds());
-        conclave_random::fuzzing::assert_corpus_is("snapshot", &snapshot_seeds());
+        conclave_test_support::fuzzing::assert_corpus_is("log_entry", &log_seeds());
+        conclave_test_support::fuzzing::assert_corpus_is("snapshot", &snapshot_seeds());
     }
 }

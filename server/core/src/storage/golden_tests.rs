@@ -3,17 +3,17 @@
 
 use std::fmt::Debug;
 
+use conclave_state::{
+    Batch, Command, Comparison, Key, KeyCondition, LeaseAccess, LeaseId, LeaseRefusal, Lifetime,
+    LockLimit, LockName, Op, Operand, Put, PutStep, RangeDetail, RangeQuery, Relation, RequestId,
+    Requests, SortField, Span, State, Step, StoredOutcome,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{codec, snapshot_file};
 use crate::events::Tail;
 use crate::raft::SnapshotMeta;
-use crate::state::{
-    self, Batch, Command, Comparison, Key, KeyCondition, LeaseAccess, LeaseId, LeaseRefusal,
-    Lifetime, LockLimit, LockName, Op, Operand, Put, PutStep, RangeDetail, RangeQuery, Relation,
-    RequestId, Requests, SortField, Span, State, Step, StoredOutcome,
-};
 
 const ID: LeaseId = LeaseId(7);
 
@@ -172,7 +172,7 @@ fn snapshot_records(operations: Vec<Op>) -> Vec<String> {
             guard: None,
             op,
         };
-        state::apply(&mut state, &mut requests, index, &command);
+        conclave_state::apply(&mut state, &mut requests, index, &command);
     }
     let (meta, mut file) = (SnapshotMeta::default(), Vec::new());
     let (requests, tail) = (Requests::default(), Tail::default());

@@ -1,7 +1,7 @@
 //! Asserts that the state's applied index, log time and fencing tokens never fall (invariants 1, 7
 //! and 18). Only builds with debug assertions check this, so it never stops a released node.
 
-use crate::state::{Change, ChangeSet, LockChangeKind, State};
+use conclave_state::{Change, ChangeSet, LockChangeKind, State};
 
 /// The highest numbers that one state machine has had.
 #[derive(Debug, Default)]
@@ -62,8 +62,9 @@ fn raise(what: &str, mark: &mut u64, value: u64) {
 #[cfg(test)]
 #[cfg(debug_assertions)]
 mod tests {
+    use conclave_state::{Claim, Lock, LockLimit, LockName, SessionId};
+
     use super::*;
-    use crate::state::{Claim, Lock, LockLimit, LockName, SessionId};
 
     /// A state with one held lock.
     fn state(log_time_ms: u64, token: u64) -> State {

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::{fs, io};
 
+use conclave_base::platform::files;
+
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::markers::moving::MOVING_FILE;
-use crate::platform::files;
 
 const OWN_ENTRIES: [&str; 23] = [
     IDENTITY_FILE,

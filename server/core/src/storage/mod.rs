@@ -1,5 +1,5 @@
 //! Everything a node keeps: the log, snapshots, its identity, and the adapter that applies
-//! committed entries to [`crate::state`].
+//! committed entries to [`conclave_state`].
 //!
 //! ```text
 //! DIR/LOCK                  held while a process uses the directory
@@ -37,7 +37,6 @@ mod log_facts;
 mod log_store;
 mod markers;
 mod memory_log;
-#[cfg(not(feature = "simulation"))]
 mod offline;
 mod ownership;
 mod published;
@@ -48,25 +47,21 @@ mod snapshot_header;
 mod snapshots;
 mod start_cost;
 mod state_machine;
-#[cfg(not(feature = "simulation"))]
 mod stopped_node;
 mod sync_monitor;
 #[cfg(test)]
 mod tests;
-#[cfg(not(feature = "simulation"))]
-pub(crate) mod torn_tail;
+pub mod torn_tail;
 
 use std::io;
 
 use crate::metrics::Metrics;
 use crate::raft::TypeConfig;
 
-pub use backup_stream::{BackupStream, PinnedState};
-#[cfg(not(feature = "simulation"))]
-pub(crate) use codec::UnknownFormat;
+pub(crate) use backup_stream::{BackupStream, PinnedState};
+pub use codec::UnknownFormat;
 pub use damage::OpenError;
-#[cfg(not(feature = "simulation"))]
-pub(crate) use directory::make_durably;
+pub use directory::make_durably;
 pub use directory::{
     DataDirectory, DirectoryError, Formation, IDENTITY_FILE, Identity, write_seeking,
 };
@@ -77,31 +72,28 @@ pub use layout::UNFINISHED_RESTORE;
 pub use layout::has_node_files;
 pub use log_facts::{encoded_size, must_sync_vote};
 pub use log_store::LogStore;
-pub(crate) use markers::cut_marker;
-#[cfg(not(feature = "simulation"))]
+pub use markers::cut_marker;
 pub use markers::former_member::FormerMember;
 pub use markers::healing_record::HealingRecord;
-#[cfg(not(feature = "simulation"))]
 pub use markers::left_folder::{DeletionError, directory_of_left};
-pub use markers::lower_bound::{LowerBound, SyncedPosition};
+pub use markers::lower_bound::LowerBound;
+pub(crate) use markers::lower_bound::SyncedPosition;
 pub use markers::moving::MultiFolder;
 pub use markers::reset_record::{
     ResetRecord, delete_command, is_bound_to_name, reset_advice, reset_command,
 };
 pub use markers::rival_cluster::RivalCluster;
 pub use markers::{etcd_addresses, secured_mark};
-#[cfg(not(feature = "simulation"))]
-pub use offline::{FullState, LogPosition, StateSummary, last_known_members};
+pub(crate) use offline::LogPosition;
+pub use offline::{FullState, StateSummary, last_known_members};
 pub use ownership::refuse_root;
-pub use published::PublishedState;
+pub(crate) use published::PublishedState;
 pub use snapshot_file::SnapshotFile;
 pub use snapshots::{IncomingSnapshot, Snapshots};
 pub use state_machine::StateMachine;
-#[cfg(not(feature = "simulation"))]
-pub(crate) use stopped_node::copy_with_holes;
-#[cfg(not(feature = "simulation"))]
-pub use stopped_node::{LogEnd, StoppedNode};
-pub use sync_monitor::{SyncMonitor, SyncReport, UnsyncedBytes};
+pub use stopped_node::StoppedNode;
+pub use stopped_node::copy_with_holes;
+pub use sync_monitor::{SyncMonitor, SyncReport};
 
 use log::Wal;
 use memory_log::MemoryLog;

@@ -9,8 +9,14 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use conclave_base::platform::files;
+use conclave_base::runtime::clock;
 use conclave_shared::MemberAddress;
 use conclave_shared::api::access::SecurityMode;
+use conclave_state::{
+    CLAIM_BYTES, CLUSTER_FORMAT, Change, ChangeSet, Key, LEASE_BYTES, Lock, LockName, Record,
+    Requests, State, record_footprint,
+};
 use openraft::storage::RaftLogStorage;
 
 use super::snapshot_file::{self, Contents, SnapshotReader, SnapshotSection};
@@ -20,13 +26,7 @@ use super::{
 };
 use crate::events::{Events, RingEntry as EventEntry, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
-use crate::platform::files;
 use crate::raft::{ClusterId, LogId, Member, Membership, NodeId, SnapshotMeta, Vote};
-use crate::runtime::clock;
-use crate::state::{
-    CLAIM_BYTES, CLUSTER_FORMAT, Change, ChangeSet, Key, LEASE_BYTES, Lock, LockName, Record,
-    Requests, State, record_footprint,
-};
 
 /// The whole replicated state, and its log position.
 #[derive(Debug)]
@@ -241,7 +241,7 @@ impl FullState {
 
     /// Returns the leader's wall clock at the last write, milliseconds since 1970.
     #[must_use]
-    pub const fn wall_time_ms(&self) -> u64 {
+    pub(crate) const fn wall_time_ms(&self) -> u64 {
         self.state.wall_time_ms()
     }
 
@@ -370,8 +370,9 @@ impl FullState {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::{Claim, Lock, LockLimit, LockName, SessionId};
+
     use super::*;
-    use crate::state::{Claim, Lock, LockLimit, LockName, SessionId};
 
     /// Otherwise the next restore would take its revision for one that is ahead of the clock.
     #[test]

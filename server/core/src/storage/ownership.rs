@@ -4,8 +4,9 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use conclave_base::platform::files;
+
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE};
-use crate::platform::files;
 
 /// The folders in which a running node creates files.
 const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
@@ -25,7 +26,7 @@ pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
     ];
     let first = owned.iter().find_map(|it| fs::metadata(path.join(it)).ok());
     let owner = first.map_or(0, |it| files::owner_of(&it));
-    if owner == 0 || crate::platform::user_id() != 0 {
+    if owner == 0 || conclave_base::platform::user_id() != 0 {
         return Ok(());
     }
     // Some mounted volumes give every file to one user.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use conclave_shared::limits;
+use conclave_state::{Position, RequestId, Requests, SettledRequest, State, StateView};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -12,7 +13,6 @@ use super::recent_hashes::RecentHashes;
 use super::start_cost::{AppliedTotals, StartPoint};
 use crate::events::{Events, TAIL_BYTES};
 use crate::raft::{Membership, NodeId, SnapshotMeta};
-use crate::state::{Position, RequestId, Requests, SettledRequest, State, StateView};
 
 /// Estimated maximum overhead of a snapshot record, bytes.
 const RECORD_BYTES: u64 = 256;
@@ -101,7 +101,7 @@ impl PublishedState {
 
     /// Returns a request's outcome; `None` if the id is unknown or was evicted.
     #[must_use]
-    pub fn settled(&self, id: &RequestId) -> Option<SettledRequest> {
+    pub(crate) fn settled(&self, id: &RequestId) -> Option<SettledRequest> {
         self.live.read().requests.get(id).cloned()
     }
 
@@ -117,7 +117,7 @@ impl PublishedState {
     }
 
     /// Waits until the state's floor is above `finished`. Only one task may wait. Cancel safe.
-    pub async fn erased_above(&self, finished: u64) {
+    pub(crate) async fn erased_above(&self, finished: u64) {
         while self.read(|view| view.state.erased_index()) <= finished {
             self.erased.notified().await;
         }
@@ -135,26 +135,26 @@ impl PublishedState {
 
     /// Returns log bytes applied since the last snapshot, and that snapshot's size.
     #[must_use]
-    pub fn snapshot_backlog(&self) -> (u64, u64) {
+    pub(crate) fn snapshot_backlog(&self) -> (u64, u64) {
         let last = *self.snapshot.lock();
         (self.applied_bytes() - last.applied_bytes, last.bytes)
     }
 
     /// Returns log bytes applied since the start.
     #[must_use]
-    pub fn applied_bytes(&self) -> u64 {
+    pub(crate) fn applied_bytes(&self) -> u64 {
         self.live.read().totals.bytes
     }
 
     /// Returns the number of changes of keys, locks and members since the start.
     #[must_use]
-    pub fn applied_changes(&self) -> u64 {
+    pub(crate) fn applied_changes(&self) -> u64 {
         self.live.read().totals.changes
     }
 
     /// Returns true if a new snapshot would halve the time of the next start.
     #[must_use]
-    pub fn snapshot_halves_start(&self) -> bool {
+    pub(crate) fn snapshot_halves_start(&self) -> bool {
         let last = self.snapshot.lock().point;
         self.start_point().halves_start_from(last)
     }
@@ -166,7 +166,7 @@ impl PublishedState {
 
     /// Estimates an upper bound on a snapshot's size, in bytes.
     #[must_use]
-    pub fn snapshot_estimate(&self) -> u64 {
+    pub(crate) fn snapshot_estimate(&self) -> u64 {
         let live = self.live.read();
         let state = &live.view.state;
         let records = state.len() + state.leases().len() + live.requests.len();
@@ -177,7 +177,7 @@ impl PublishedState {
 
     /// Returns the voters of the newest applied membership.
     #[must_use]
-    pub fn voters(&self) -> Arc<Vec<NodeId>> {
+    pub(crate) fn voters(&self) -> Arc<Vec<NodeId>> {
         self.voters.load_full()
     }
 

@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use conclave_base::runtime;
+use conclave_state::{Requests, State};
 use openraft::RaftSnapshotBuilder;
 
 use super::start_cost::StartPoint;
@@ -10,8 +12,6 @@ use super::{IncomingSnapshot, PublishedState, Snapshot, SnapshotFile, Snapshots,
 use crate::events::Tail;
 use crate::raft::timeouts::HISTORY_WAIT;
 use crate::raft::{SnapshotMeta, TypeConfig};
-use crate::runtime;
-use crate::state::{Requests, State};
 
 /// Syncs the log before a snapshot becomes durable. Otherwise a crash could undo a truncation, and
 /// leave the snapshot followed by entries of an older term.

@@ -9,7 +9,12 @@ use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use conclave_base::platform::files::FileExt as _;
+use conclave_base::runtime;
 use conclave_shared::api::access::SecurityMode;
+use conclave_state::{
+    ChangeSet, Key, Lease, LeaseId, Lock, LockName, Record, Requests, SettledRequest, State,
+};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,12 +23,7 @@ use super::PublishedState;
 use super::codec;
 use super::snapshot_header::SnapshotHeader;
 use crate::events::Tail;
-use crate::platform::files::FileExt as _;
 use crate::raft::SnapshotMeta;
-use crate::runtime;
-use crate::state::{
-    ChangeSet, Key, Lease, LeaseId, Lock, LockName, Record, Requests, SettledRequest, State,
-};
 
 /// Maximum record length; anything longer is corrupt. A request and a stored change set are each at
 /// most 8 MiB.

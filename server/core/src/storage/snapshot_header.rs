@@ -10,14 +10,14 @@
 
 use std::io;
 
+use conclave_base::util::encoding;
 use conclave_shared::api::access::SecurityMode;
+use conclave_state::{CLUSTER_FORMAT, FIRST_FORMAT, LEASE_FORMAT, Requests, SHARING_FORMAT, State};
 use serde::{Deserialize, Serialize};
 
 use super::codec;
 use crate::events::Tail;
 use crate::raft::{SnapshotMeta, encoded};
-use crate::state::{CLUSTER_FORMAT, FIRST_FORMAT, LEASE_FORMAT, Requests, SHARING_FORMAT, State};
-use crate::util::encoding;
 
 /// The checksum covers this byte. Backups from before 0.9.0 lack it.
 const SECURED: u8 = 1;

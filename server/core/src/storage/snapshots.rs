@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_base::platform;
+use conclave_base::platform::files;
+use conclave_base::util::bulk_sync::BulkWriter;
+use conclave_state::{FIRST_FORMAT, Requests, State};
 use parking_lot::Mutex;
 
 use super::DataDirectory;
 use super::snapshot_file::{self, Contents, PartialFile, SnapshotFile};
 use crate::events::Tail;
-use crate::platform;
-use crate::platform::files;
 use crate::raft::SnapshotMeta;
-use crate::state::{FIRST_FORMAT, Requests, State};
-use crate::util::bulk_sync::BulkWriter;
 
 #[derive(Debug)]
 enum SnapshotStore {
@@ -112,7 +112,6 @@ impl Snapshots {
     }
 
     /// Opens a directory for reading, without changing it.
-    #[cfg(not(feature = "simulation"))]
     pub(super) fn read_only(directory: &Path) -> Self {
         Self::at(SnapshotStore::Directory(directory.to_owned()))
     }

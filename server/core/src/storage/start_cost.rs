@@ -1,6 +1,6 @@
 //! Estimates the work of the next start, in units of loading one small key from a snapshot.
 
-use crate::state::{ChangeSet, Requests, State};
+use conclave_state::{ChangeSet, Requests, State};
 
 /// The work of a start without data.
 const EMPTY_START: u64 = 10_000;

@@ -1,4 +1,4 @@
-//! openraft's adapter over [`crate::state`]: applies a batch, publishes it, then responds.
+//! openraft's adapter over [`conclave_state`]: applies a batch, publishes it, then responds.
 //!
 //! A batch holds the write lock for a bounded time ([`BATCH_WORK`]), so readers see the state only
 //! between batches. Writes are answered after the lock is released. A long-running reader clones
@@ -8,7 +8,9 @@
 use std::io;
 use std::sync::Arc;
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::{MemberAddress, limits};
+use conclave_state::{Change, ChangeSet, Op, Outcome, PreparedCommand, Requests, State};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -21,18 +23,12 @@ use super::{DiskSpace, ErasableFiles, ExtraLog, LogStore, Snapshot, Snapshots, W
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
-use crate::runtime::{self, clock};
-use crate::state::{self, Change, ChangeSet, Op, Outcome, PreparedCommand, Requests, State};
 
 /// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers
 /// wait. A single command, such as a recursive delete, may exceed it.
 const BATCH_WORK: usize = 512;
 /// A transaction with more work is applied off the consensus threads. The simulation has only small ones.
-const INLINE_WORK: usize = if cfg!(feature = "simulation") {
-    2
-} else {
-    BATCH_WORK
-};
+const INLINE_WORK: usize = if runtime::IS_SIMULATED { 2 } else { BATCH_WORK };
 /// Overhead of a log entry: its id, its framing and its commit record.
 const ENTRY_BYTES: usize = 64;
 
@@ -245,7 +241,7 @@ impl StateMachine {
             EntryPayload::Normal(command) => {
                 let applied = match prepared {
                     Some(prepared) => prepared.apply(state, &mut live.requests, index, &command),
-                    None => state::apply(state, &mut live.requests, index, &command),
+                    None => conclave_state::apply(state, &mut live.requests, index, &command),
                 };
                 if !applied.changes.is_empty() {
                     sets.push(ChangeSet {

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use conclave_base::util::floor_file;
 use futures::stream;
 use openraft::RaftLogReader;
 use openraft::storage::RaftStateMachine;
@@ -17,7 +18,6 @@ use super::{
 use crate::events::Events;
 use crate::metrics::Metrics;
 use crate::raft::LogId;
-use crate::util::floor_file;
 
 /// The log positions found in a data directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -195,10 +195,10 @@ fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Copies a file with its holes, and syncs the copy.
-pub(crate) fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy_with_holes(from: &Path, to: &Path) -> io::Result<()> {
     let mut input = File::open(from)?;
     let length = input.metadata()?.len();
-    let written = crate::platform::written_ranges(&input)?;
+    let written = conclave_base::platform::written_ranges(&input)?;
     let mut output = File::create_new(to)?;
     for std::ops::Range { start, end } in written {
         input.seek(SeekFrom::Start(start))?;

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_ALLOWANCE, MAX_DISK_STALL, MIN_DISK_STALL};
-use crate::runtime::clock;
 
 /// A sync that takes at least this long is slow.
 const SLOW: Duration = Duration::from_millis(250);
@@ -176,7 +176,7 @@ impl SyncMonitor {
 
     /// Returns the term of the newest vote whose sync has begun in this process, or 0.
     #[must_use]
-    pub fn vote_term(&self) -> u64 {
+    pub(crate) fn vote_term(&self) -> u64 {
         self.0.vote_term.load(Ordering::Acquire)
     }
 
@@ -211,7 +211,7 @@ impl SyncMonitor {
 
     /// Returns the age of the running sync in a member's latest report.
     #[must_use]
-    pub fn running_on(&self, id: NodeId) -> Duration {
+    pub(crate) fn running_on(&self, id: NodeId) -> Duration {
         let times = self.0.times.lock();
         times
             .members
@@ -221,13 +221,13 @@ impl SyncMonitor {
 
     /// Returns the duration of this node's latest sync, slow or not.
     #[must_use]
-    pub fn latest(&self) -> Duration {
+    pub(crate) fn latest(&self) -> Duration {
         self.0.times.lock().latest
     }
 
     /// Returns when this node's latest slow sync ended.
     #[must_use]
-    pub fn last_slow_end(&self) -> Option<Instant> {
+    pub(crate) fn last_slow_end(&self) -> Option<Instant> {
         self.0.times.lock().last_slow_end
     }
 
@@ -246,7 +246,7 @@ impl SyncMonitor {
 
     /// Returns the longest recent slow sync of any member, or zero.
     #[must_use]
-    pub fn slowest_in_cluster(&self) -> Duration {
+    pub(crate) fn slowest_in_cluster(&self) -> Duration {
         let (times, now) = (self.0.times.lock(), clock::now());
         let reports = times.members.values();
         let valid = reports.filter(|(at, _)| now - *at < REPORT_VALID);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_state::{Command, Key, KeyCondition, Op, Put, RequestId, StateView};
 use futures::stream;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
@@ -13,14 +14,13 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::type_config::TypeConfigExt;
 use openraft::{RaftLogReader, RaftSnapshotBuilder, StorageError};
 
+use super::stopped_node::LogEnd;
 use super::{
-    DataDirectory, Formation, FullState, Identity, LogEnd, LogStore, Snapshots, StateMachine,
-    Storage, Wal,
+    DataDirectory, Formation, FullState, Identity, LogStore, Snapshots, StateMachine, Storage, Wal,
 };
 use crate::events::Events;
 use crate::metrics::Metrics;
 use crate::raft::{ClusterId, Entry, LogId, Member, Payload, TypeConfig, Vote};
-use crate::state::{Command, Key, KeyCondition, Op, Put, RequestId, StateView};
 
 struct DiskBuilder;
 struct InMemory;
@@ -76,7 +76,7 @@ fn put_key(key: &str, index: u64, bytes: usize) -> Payload {
         key: Key::try_from(key).unwrap(),
         value: Bytes::from(vec![7; bytes]),
         content_type: "text/plain".into(),
-        lifetime: crate::state::Lifetime::Forever,
+        lifetime: conclave_state::Lifetime::Forever,
     };
     let command = Command {
         log_time_ms: index,
@@ -109,12 +109,12 @@ pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Resul
 
 /// Opens a log that another handle of this process may still be closing.
 fn reopen(directory: &Path) -> io::Result<LogStore> {
-    let deadline = crate::runtime::clock::now() + Duration::from_secs(10);
+    let deadline = conclave_base::runtime::clock::now() + Duration::from_secs(10);
     loop {
         match Wal::open(directory, Metrics::default()) {
             Err(error)
                 if error.kind() == io::ErrorKind::WouldBlock
-                    && crate::runtime::clock::now() < deadline =>
+                    && conclave_base::runtime::clock::now() < deadline =>
             {
                 std::thread::yield_now();
             }
@@ -174,10 +174,10 @@ async fn purged_files_go_by_themselves() {
     let count = || fs::read_dir(&path).unwrap().count();
     let before = count();
     log.purge(id(1, 28)).await.unwrap();
-    let deadline = crate::runtime::clock::now() + Duration::from_secs(10);
+    let deadline = conclave_base::runtime::clock::now() + Duration::from_secs(10);
     while count() + 4 > before {
         assert!(
-            crate::runtime::clock::now() < deadline,
+            conclave_base::runtime::clock::now() < deadline,
             "{} of {before}",
             count()
         );
@@ -491,7 +491,7 @@ async fn dead_node(written: Vec<Entry>) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let directory = DataDirectory::open(folder.path()).unwrap();
     let identity = Identity {
-        format: crate::state::FIRST_FORMAT,
+        format: conclave_state::FIRST_FORMAT,
         cluster: ClusterId([7; 16]),
         id: 1,
         name: "n".to_owned(),

@@ -12,12 +12,12 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::platform;
+use conclave_base::platform;
 
 /// The first hole of the last log file. Find it before reading the file: cached pages are reported
 /// as data.
 #[derive(Debug)]
-pub(crate) struct Hole {
+pub struct Hole {
     path: PathBuf,
     at: u64,
     length: u64,
@@ -28,7 +28,7 @@ pub(crate) struct Hole {
 /// # Errors
 ///
 /// The disk fails.
-pub(crate) fn find(directory: &Path) -> io::Result<Option<Hole>> {
+pub fn find(directory: &Path) -> io::Result<Option<Hole>> {
     let mut files = log_files(directory)?;
     let (path, file, length) = loop {
         let Some(path) = files.pop() else {
@@ -53,7 +53,7 @@ impl Hole {
     /// # Errors
     ///
     /// The disk fails.
-    pub(crate) fn cut_off(self) -> io::Result<()> {
+    pub fn cut_off(self) -> io::Result<()> {
         let Self { path, at, length } = self;
         tracing::warn!(
             "`{}` ({length} bytes) has a hole at byte {at}, probably from a power cut: the rest \

@@ -32,7 +32,7 @@ const RESOLVER_THREADS: usize = 4;
 
 /// A client of one bucket. Clones share their temporary credentials.
 #[derive(Clone)]
-pub(crate) struct Bucket {
+pub struct Bucket {
     pub(super) store: AmazonS3,
     first_pause: Duration,
     source: CredentialSource,
@@ -63,15 +63,24 @@ fn variable(name: &str) -> Option<String> {
 
 impl Bucket {
     /// Checks the `AWS_` variables, and sends nothing. `report` is called whenever bytes move.
-    pub(crate) fn open(
+    pub fn open(
         url: &BucketUrl,
+        report: impl Fn() + Send + Sync + 'static,
+    ) -> Result<Self, BucketError> {
+        Self::open_with(url, &variable, report)
+    }
+
+    /// As [`Self::open`], with another source of the variables.
+    pub fn open_with(
+        url: &BucketUrl,
+        variable: &impl Fn(&str) -> Option<String>,
         report: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, BucketError> {
         let watch = ProgressWatch {
             limit: STALL_TIMEOUT,
             report: Arc::new(report),
         };
-        BucketSettings::read(&url.bucket, &variable)
+        BucketSettings::read(&url.bucket, variable)
             .and_then(|settings| Self::with(settings, watch))
             .map_err(|error| error.during(BucketAction::Open, url))
     }
@@ -107,7 +116,7 @@ impl Bucket {
     }
 
     /// Returns a client whose pauses between repetitions begin with this one.
-    pub(crate) fn with_first_pause(mut self, pause: Duration) -> Self {
+    pub fn with_first_pause(mut self, pause: Duration) -> Self {
         self.first_pause = pause;
         self
     }
@@ -174,7 +183,7 @@ impl Bucket {
 
     /// Returns the results of `select` for the name and size of each object directly below a prefix.
     /// Skips names with other characters than ASCII letters, digits, `-`, `_` and `.`.
-    pub(crate) fn list<T>(
+    pub fn list<T>(
         &self,
         prefix: &BucketUrl,
         select: impl Fn(&str, u64) -> Option<T>,
@@ -205,7 +214,7 @@ impl Bucket {
     }
 
     /// Stores a short text with one request.
-    pub(crate) fn put(&self, url: &BucketUrl, text: &'static str) -> Result<(), BucketError> {
+    pub fn put(&self, url: &BucketUrl, text: &'static str) -> Result<(), BucketError> {
         let path = url.path();
         let request = || {
             self.store
@@ -215,7 +224,7 @@ impl Bucket {
     }
 
     /// Deletes an object, unless it is gone already.
-    pub(crate) fn delete(&self, url: &BucketUrl) -> Result<(), BucketError> {
+    pub fn delete(&self, url: &BucketUrl) -> Result<(), BucketError> {
         let path = url.path();
         match self.call(BucketAction::Delete, url, || self.store.delete(&path)) {
             Err(error) if error.kind == BucketErrorKind::Missing => Ok(()),

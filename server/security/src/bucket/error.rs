@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
+use conclave_base::runtime::clock;
 use http::StatusCode;
 use object_store::RetryError;
 use object_store::aws::AwsCredential;
@@ -16,7 +17,6 @@ use super::transfer::PART_BYTES;
 use super::url::BucketUrl;
 use super::xml::element;
 use crate::outbound::{WebFault, causes};
-use crate::runtime::clock;
 
 /// Maximum length of a code or a region.
 const WORD_BYTES: usize = 48;
@@ -24,7 +24,7 @@ const SEE_DOCUMENTATION: &str = "see the provider's documentation of this error"
 
 /// What must be corrected. It selects a command's exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BucketErrorKind {
+pub enum BucketErrorKind {
     Settings,
     Credentials,
     Missing,
@@ -35,8 +35,8 @@ pub(crate) enum BucketErrorKind {
 /// A failure, with a message that is safe to show.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{text}")]
-pub(crate) struct BucketError {
-    pub(crate) kind: BucketErrorKind,
+pub struct BucketError {
+    pub kind: BucketErrorKind,
     text: String,
 }
 

@@ -13,12 +13,12 @@ mod error;
 mod message;
 mod settings;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod transfer;
 mod url;
 mod xml;
 
-pub(crate) use self::client::Bucket;
-pub(crate) use self::error::{BucketError, BucketErrorKind};
-pub(crate) use self::transfer::{BucketDownload, BucketUpload};
+pub use self::client::Bucket;
+pub use self::error::{BucketError, BucketErrorKind};
+pub use self::transfer::{BucketDownload, BucketUpload};
 pub use self::url::BucketUrl;

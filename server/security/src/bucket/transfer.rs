@@ -24,7 +24,7 @@ const PLANNED_PARTS: u64 = 5_000;
 ///
 /// The object appears only with [`Self::complete`]. The provider bills the parts until then, or until
 /// [`Self::abort`].
-pub(crate) struct BucketUpload {
+pub struct BucketUpload {
     bucket: Bucket,
     url: BucketUrl,
     id: MultipartId,
@@ -37,11 +37,7 @@ pub(crate) struct BucketUpload {
 
 impl BucketUpload {
     /// Begins the upload of about `expected` bytes.
-    pub(crate) fn begin(
-        bucket: &Bucket,
-        url: &BucketUrl,
-        expected: u64,
-    ) -> Result<Self, BucketError> {
+    pub fn begin(bucket: &Bucket, url: &BucketUrl, expected: u64) -> Result<Self, BucketError> {
         let path = url.path();
         let request = || bucket.store.create_multipart(&path);
         let id = bucket.call(BucketAction::Upload, url, request)?;
@@ -58,7 +54,7 @@ impl BucketUpload {
     }
 
     /// Adds bytes, and sends each part that they fill. After an error, only abort the upload.
-    pub(crate) fn write(&mut self, mut chunk: Bytes) -> Result<(), BucketError> {
+    pub fn write(&mut self, mut chunk: Bytes) -> Result<(), BucketError> {
         while !chunk.is_empty() {
             let length = chunk.len().min(self.part_bytes - self.unsent_bytes);
             self.unsent.push(chunk.split_to(length));
@@ -71,7 +67,7 @@ impl BucketUpload {
     }
 
     /// Sends what was written as one part. Only the last part may be short.
-    pub(crate) fn send_part(&mut self) -> Result<(), BucketError> {
+    pub fn send_part(&mut self) -> Result<(), BucketError> {
         let payload = PutPayload::from_iter(mem::take(&mut self.unsent));
         self.sent_bytes += mem::take(&mut self.unsent_bytes) as u64;
         let (path, index) = (self.url.path(), self.sent.len());
@@ -86,7 +82,7 @@ impl BucketUpload {
     }
 
     /// Sends the last part, and gives the object its name.
-    pub(crate) fn complete(&mut self) -> Result<(), BucketError> {
+    pub fn complete(&mut self) -> Result<(), BucketError> {
         if self.unsent_bytes > 0 {
             self.send_part()?;
         }
@@ -108,7 +104,7 @@ impl BucketUpload {
     }
 
     /// Discards the parts, unless they are gone already.
-    pub(crate) fn abort(&self) -> Result<(), BucketError> {
+    pub fn abort(&self) -> Result<(), BucketError> {
         let path = self.url.path();
         let request = || self.bucket.store.abort_multipart(&path, &self.id);
         match self.bucket.call(BucketAction::Abort, &self.url, request) {
@@ -120,21 +116,21 @@ impl BucketUpload {
 
 /// An object as a blocking reader. It reports the end only after the object's last byte, and every
 /// read after a failure fails too. A cut download resumes for as long as it makes progress.
-pub(crate) struct BucketDownload {
+pub struct BucketDownload {
     bucket: Bucket,
     url: BucketUrl,
     chunks: BoxStream<'static, object_store::Result<Bytes>>,
     chunk: Bytes,
     e_tag: Option<String>,
     /// The object's size.
-    pub(crate) bytes: u64,
-    pub(crate) received_bytes: u64,
+    pub bytes: u64,
+    pub received_bytes: u64,
     /// A parser of the bytes may reword a read's error, or take it for damage.
-    pub(crate) failure: Option<BucketError>,
+    pub failure: Option<BucketError>,
 }
 
 impl BucketDownload {
-    pub(crate) fn begin(bucket: &Bucket, url: &BucketUrl) -> Result<Self, BucketError> {
+    pub fn begin(bucket: &Bucket, url: &BucketUrl) -> Result<Self, BucketError> {
         let path = url.path();
         let object = bucket.call(BucketAction::Download, url, || bucket.store.get(&path))?;
         let (bytes, e_tag) = (object.meta.size, object.meta.e_tag.clone());

@@ -32,12 +32,12 @@ fn after_scheme(text: &str) -> Option<&str> {
 }
 
 impl BucketUrl {
-    pub(crate) fn has_scheme(text: &str) -> bool {
+    pub fn has_scheme(text: &str) -> bool {
         after_scheme(text).is_some()
     }
 
     /// An error never quotes the text, which may contain a secret key.
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
         if text.starts_with("http://") || text.starts_with("https://") {
             return Err(NAMES_SERVER);
         }
@@ -66,11 +66,11 @@ impl BucketUrl {
         })
     }
 
-    pub(crate) fn is_prefix(&self) -> bool {
+    pub fn is_prefix(&self) -> bool {
         self.key.is_empty() || self.key.ends_with('/')
     }
 
-    pub(crate) fn into_prefix(mut self) -> Self {
+    pub fn into_prefix(mut self) -> Self {
         if !self.is_prefix() {
             self.key.push('/');
         }
@@ -78,7 +78,7 @@ impl BucketUrl {
     }
 
     /// Returns the object with a plain name below this prefix.
-    pub(crate) fn join(&self, name: &str) -> Self {
+    pub fn join(&self, name: &str) -> Self {
         Self {
             bucket: self.bucket.clone(),
             key: format!("{}{name}", self.key),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime;
 use http::header::ACCEPT;
 use http::request::Builder;
 use http::{Request, StatusCode};
@@ -11,7 +12,6 @@ use http_body_util::Full;
 
 use super::settings::ProviderSettings;
 use crate::outbound::{ProgressWatch, ServerUrl, WebClient, WebFault, read_at_most};
-use crate::runtime;
 
 /// Limit of a whole call.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(5);

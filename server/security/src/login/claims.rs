@@ -17,7 +17,7 @@ const LISTED_CLAIMS: usize = 64;
 /// The claims of a JWT or of userinfo.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct ProviderClaims(Map<String, Value>);
+pub struct ProviderClaims(Map<String, Value>);
 
 impl ProviderClaims {
     /// Returns a claim, unless it is absent or null.

@@ -8,7 +8,7 @@ use conclave_shared::api::login::COMMAND_REDIRECT;
 use url::{Host, Url};
 
 /// Returns the redirect address for a cluster at a URL or `host:port`; `None` if it is neither.
-pub(crate) fn command_redirect(address: &str) -> Option<String> {
+pub fn command_redirect(address: &str) -> Option<String> {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
     let url = Url::parse(&format!("https://{rest}")).ok()?;
     let (is_loopback, host) = match url.host()? {

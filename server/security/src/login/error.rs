@@ -5,7 +5,7 @@ use conclave_shared::ErrorCode;
 
 /// A refused log-in.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum LoginError {
+pub enum LoginError {
     /// The request has the wrong form.
     #[error("{0}")]
     Invalid(String),
@@ -27,7 +27,7 @@ impl LoginError {
         Self::Unproven(reason.into())
     }
 
-    pub(crate) const fn code(&self) -> ErrorCode {
+    pub const fn code(&self) -> ErrorCode {
         match self {
             Self::Invalid(_) => ErrorCode::InvalidArgument,
             Self::Unproven(_) => ErrorCode::Unauthenticated,

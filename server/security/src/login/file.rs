@@ -7,6 +7,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_base::util::text::escape_controls;
 use conclave_shared::api::access::{Permission, TokenClaims};
 use conclave_shared::api::login::LoginRule;
 use conclave_shared::text::decode;
@@ -18,7 +19,6 @@ use super::claims::{EMAIL, EMAIL_VERIFIED, ProviderClaims};
 use super::rule::{AccessRule, RuleTable};
 use super::settings::{ProviderSettings, ProviderTable};
 use crate::security::fits_in_token;
-use crate::util::text::escape_controls;
 
 const FILE_BYTES: u64 = 1 << 20;
 /// Longest name of a provider or a rule.
@@ -35,29 +35,29 @@ struct LoginTables {
 
 /// A file that has passed all checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct LoginFile {
+pub struct LoginFile {
     pub(super) providers: Vec<ProviderSettings>,
     rules: Vec<AccessRule>,
     /// Equal for files that admit the same callers. Paths do not count.
-    pub(crate) fingerprint: String,
+    pub fingerprint: String,
 }
 
 /// What a caller gets, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Entitlement {
-    pub(crate) name: String,
-    pub(crate) issuer: String,
-    pub(crate) subject: String,
-    pub(crate) email: Option<String>,
+pub struct Entitlement {
+    pub name: String,
+    pub issuer: String,
+    pub subject: String,
+    pub email: Option<String>,
     /// The names of the matching rules.
-    pub(crate) rules: Vec<String>,
-    pub(crate) allow: Vec<Permission>,
-    pub(crate) ttl: Duration,
+    pub rules: Vec<String>,
+    pub allow: Vec<Permission>,
+    pub ttl: Duration,
 }
 
 impl Entitlement {
     /// Returns the contents of the token that is made at `now_s`, in seconds since 1970.
-    pub(crate) fn token_claims(&self, now_s: u64) -> TokenClaims {
+    pub fn token_claims(&self, now_s: u64) -> TokenClaims {
         TokenClaims {
             name: self.name.clone(),
             allow: self.allow.clone(),
@@ -72,7 +72,7 @@ impl LoginFile {
     /// # Errors
     ///
     /// `InvalidData` if the file is refused, or the error of reading it.
-    pub(crate) fn read(path: &Path) -> io::Result<Self> {
+    pub fn read(path: &Path) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let mut bytes = Vec::new();
         let mut file = File::open(path)?.take(FILE_BYTES + 1);
@@ -149,7 +149,7 @@ impl LoginFile {
     }
 
     /// Returns all rules, by provider and name.
-    pub(crate) fn rules(&self) -> Vec<LoginRule> {
+    pub fn rules(&self) -> Vec<LoginRule> {
         let of_provider = |provider| self.rules_of(provider).map(move |it| it.listed(provider));
         self.providers.iter().flat_map(of_provider).collect()
     }
@@ -219,7 +219,7 @@ impl LoginFile {
     /// # Errors
     ///
     /// The log-in would be refused. The text has the reason for each rule.
-    pub(crate) fn try_claims(&self, claims: &ProviderClaims) -> Result<Entitlement, String> {
+    pub fn try_claims(&self, claims: &ProviderClaims) -> Result<Entitlement, String> {
         let provider = self.provider_of(claims)?;
         self.entitlement(provider, claims).map_err(|refusal| {
             let mut text = refusal.to_string();

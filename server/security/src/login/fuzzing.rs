@@ -13,9 +13,9 @@ use super::provider::{DiscoveryDocument, IdentityProvider, ProviderMetadata};
 use super::{Login, LoginFile, LoginProof, LoginState, ProviderClaims};
 use crate::security::token_name;
 
-pub(super) const RULES: &str = include_str!("../../../tests/fuzz/seeds/login/rules");
+pub(super) const RULES: &str = include_str!("../../../../tests/fuzz/seeds/login/rules");
 /// The private key is lost. It has signed only the two seeds `rs256` and `ps256`.
-pub(super) const KEYS: &str = include_str!("../../../tests/fuzz/seeds/login/keys");
+pub(super) const KEYS: &str = include_str!("../../../../tests/fuzz/seeds/login/keys");
 
 /// Returns a log-in that calls nobody: its machines have [`KEYS`], and its people no endpoints.
 pub(super) fn offline() -> Login {
@@ -70,6 +70,6 @@ pub fn login(bytes: &[u8]) {
 mod tests {
     #[test]
     fn no_login_input_causes_a_panic() {
-        conclave_random::fuzzing::assert_survives("login", super::login);
+        conclave_test_support::fuzzing::assert_survives("login", super::login);
     }
 }

@@ -25,24 +25,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use conclave_base::runtime::{self, Task};
 use conclave_shared::MemberAddress;
 use conclave_shared::api::login::{LoginOffer, LoginRequest, LoginRule, LoginStatus, PeopleLogin};
 
 use self::people::CodeProof;
 use self::provider::IdentityProvider;
-use crate::runtime::{self, Task};
 
-pub(crate) use self::claims::ProviderClaims;
-pub(crate) use self::command_redirect::command_redirect;
-pub(crate) use self::error::LoginError;
-pub(crate) use self::file::{Entitlement, LoginFile};
+pub use self::claims::ProviderClaims;
+pub use self::command_redirect::command_redirect;
+pub use self::error::LoginError;
+pub use self::file::{Entitlement, LoginFile};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// Longest JWT or code.
 const PROOF_BYTES: usize = 64 << 10;
 
 /// A request that has the form of a log-in.
-pub(crate) struct LoginProof(ProofKind);
+pub struct LoginProof(ProofKind);
 
 enum ProofKind {
     Machine(String),
@@ -76,7 +76,7 @@ impl TryFrom<LoginRequest> for LoginProof {
 
 /// The log-in of one node.
 #[derive(Debug)]
-pub(crate) struct Login(ArcSwap<LoginState>);
+pub struct Login(ArcSwap<LoginState>);
 
 #[derive(Debug)]
 struct LoginState {
@@ -101,7 +101,7 @@ impl LoginState {
 impl Login {
     /// Reads the file, and returns the task that reads it again and fetches keys. No provider is
     /// awaited, and an unusable file stops only log-ins: the cluster must not lose a member over it.
-    pub(crate) async fn start(path: PathBuf) -> (Arc<Self>, Task) {
+    pub async fn start(path: PathBuf) -> (Arc<Self>, Task) {
         let login = Arc::new(Self(ArcSwap::from_pointee(LoginState {
             file: Err(String::new()),
             providers: Vec::new(),
@@ -147,7 +147,7 @@ impl Login {
     }
 
     /// Returns what a client needs to begin a person's log-in.
-    pub(crate) async fn offer(&self) -> Result<LoginOffer, LoginError> {
+    pub async fn offer(&self) -> Result<LoginOffer, LoginError> {
         let state = self.0.load_full();
         state.file()?;
         let Some(provider) = state.for_people() else {
@@ -165,7 +165,7 @@ impl Login {
     }
 
     /// Verifies a proof, and applies the rules of its provider. Each wait for the provider is limited.
-    pub(crate) async fn admit(
+    pub async fn admit(
         &self,
         proof: &LoginProof,
         members: &[MemberAddress],
@@ -200,7 +200,7 @@ impl Login {
     }
 
     /// Returns the state of the file and of its providers.
-    pub(crate) fn status(&self) -> LoginStatus {
+    pub fn status(&self) -> LoginStatus {
         let state = self.0.load();
         let mut problems = Vec::from_iter(state.file.as_ref().err().cloned());
         for provider in &state.providers {
@@ -218,7 +218,7 @@ impl Login {
     }
 
     /// Returns the rules in force, which are none while the file is unusable.
-    pub(crate) fn rules(&self) -> Vec<LoginRule> {
+    pub fn rules(&self) -> Vec<LoginRule> {
         let state = self.0.load();
         state
             .file

@@ -5,6 +5,7 @@
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use conclave_base::util::text::escape_controls;
 use conclave_shared::MemberAddress;
 use conclave_shared::api::login::{COMMAND_REDIRECT, DASHBOARD_REDIRECT, NONCE_PREFIX};
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
@@ -16,7 +17,6 @@ use super::calls::call;
 use super::claims::ProviderClaims;
 use super::provider::{DiscoveryDocument, IdentityProvider};
 use super::{LoginError, command_redirect};
-use crate::util::text::escape_controls;
 
 const JSON: &str = "application/json";
 

@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
+use conclave_base::util::text::escape_controls;
 use serde::Deserialize;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 
@@ -15,9 +17,7 @@ use super::calls::{self, CALL_TIMEOUT};
 use super::claims::ProviderClaims;
 use super::keys::ProviderKeys;
 use super::settings::{ProviderSettings, server_of};
-use crate::runtime::{self, clock};
 use crate::security::read_text;
-use crate::util::text::escape_controls;
 
 const FETCH_INTERVAL: Duration = Duration::from_hours(1);
 /// The pause after a failure starts at this time, and doubles up to [`SHORT_INTERVAL`].

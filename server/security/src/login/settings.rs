@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use conclave_base::util::units;
 use http::Uri;
 use serde::Deserialize;
 
 use crate::outbound::ServerUrl;
-use crate::util::units;
 
 const PEOPLE_TTL: Duration = Duration::from_hours(8);
 const MACHINE_TTL: Duration = Duration::from_hours(1);

@@ -171,8 +171,8 @@ fn a_file_from_windows_means_the_same_and_its_paths_start_at_its_folder() {
 async fn rsa_signatures_are_verified() {
     let login = fuzzing::offline();
     let [rs256, ps256] = [
-        include_str!("../../../tests/fuzz/seeds/login/rs256"),
-        include_str!("../../../tests/fuzz/seeds/login/ps256"),
+        include_str!("../../../../tests/fuzz/seeds/login/rs256"),
+        include_str!("../../../../tests/fuzz/seeds/login/ps256"),
     ]
     .map(|body| {
         serde_json::from_str::<LoginRequest>(body)

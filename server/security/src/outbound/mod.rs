@@ -10,6 +10,8 @@ mod request;
 mod socket;
 mod web;
 
-pub(crate) use self::request::{ExchangeError, ResponseChunks, causes, exchange, read_at_most};
-pub(crate) use self::socket::{ProgressWatch, ServerUrl};
-pub(crate) use self::web::{WebClient, WebFault};
+pub use self::request::{ExchangeError, exchange, read_at_most};
+pub(crate) use self::request::{ResponseChunks, causes};
+pub use self::socket::ProgressWatch;
+pub(crate) use self::socket::ServerUrl;
+pub use self::web::{WebClient, WebFault};

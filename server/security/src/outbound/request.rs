@@ -23,7 +23,7 @@ pub(crate) type ResponseChunks<E> = BoxStream<'static, Result<Bytes, E>>;
 /// Why an open connection gave no whole response.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-pub(crate) struct ExchangeError(#[from] hyper::Error);
+pub struct ExchangeError(#[from] hyper::Error);
 
 impl ExchangeError {
     /// Returns true if the server has sent something else than HTTP.
@@ -47,7 +47,7 @@ pub(crate) fn causes<'a>(
 
 /// Sends a request as it is, and returns once the response's headers have arrived. The socket or
 /// the caller must limit the wait.
-pub(crate) async fn exchange<S, B>(
+pub async fn exchange<S, B>(
     socket: S,
     request: Request<B>,
 ) -> Result<(Parts, ResponseChunks<ExchangeError>), ExchangeError>
@@ -76,7 +76,7 @@ where
 }
 
 /// Returns a whole body, or `None` if it has more than `limit` bytes.
-pub(crate) async fn read_at_most<E>(
+pub async fn read_at_most<E>(
     mut chunks: ResponseChunks<E>,
     limit: usize,
 ) -> Result<Option<Vec<u8>>, E> {

@@ -12,14 +12,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use conclave_base::platform::socket_counts;
+use conclave_base::runtime::clock;
 use http::Uri;
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Sleep, sleep, timeout};
-
-use crate::platform::socket_counts;
-use crate::runtime::clock;
 
 /// Time after which a host's next address is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,9 +79,9 @@ impl fmt::Display for ServerUrl {
 
 /// How long a connection may be silent, and whom its progress is reported to.
 #[derive(Clone)]
-pub(crate) struct ProgressWatch {
-    pub(crate) limit: Duration,
-    pub(crate) report: Arc<dyn Fn() + Send + Sync>,
+pub struct ProgressWatch {
+    pub limit: Duration,
+    pub report: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl fmt::Debug for ProgressWatch {

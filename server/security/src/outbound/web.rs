@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime;
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
 use http::response::Parts;
@@ -14,14 +15,13 @@ use http_body::Body;
 
 use super::request::{ExchangeError, ResponseChunks, exchange};
 use super::socket::{ProgressWatch, ServerUrl, WatchedSocket};
-use crate::runtime;
 use crate::security::{MaybeTls, WebTls};
 
 const AGENT: &str = concat!("conclave/", env!("CARGO_PKG_VERSION"));
 
 /// Why a server gave no whole response. `server` is `HOST:PORT`: the rest of a URL may hold a token.
 #[derive(Debug, Clone, thiserror::Error)]
-pub(crate) enum WebFault {
+pub enum WebFault {
     #[error("the URL must be http://HOST[:PORT]/PATH or https://HOST[:PORT]/PATH")]
     InvalidUrl,
     #[error("{server} is unreachable: {reason}")]
@@ -42,16 +42,16 @@ pub(crate) enum WebFault {
 
 /// A client whose requests fail when no byte moves. Nothing limits how long a whole request takes.
 #[derive(Debug, Clone)]
-pub(crate) struct WebClient {
+pub struct WebClient {
     /// The file of authorities that replace the system's. It is read for each connection, so that a
     /// corrected file needs no restart.
-    pub(crate) bundle: Option<PathBuf>,
-    pub(crate) watch: ProgressWatch,
+    pub bundle: Option<PathBuf>,
+    pub watch: ProgressWatch,
 }
 
 impl WebClient {
     /// Sends a request that has a whole URL, and returns once the response's headers have arrived.
-    pub(crate) async fn send<B>(
+    pub async fn send<B>(
         &self,
         request: Request<B>,
     ) -> Result<(Parts, ResponseChunks<WebFault>), WebFault>

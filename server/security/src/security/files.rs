@@ -6,11 +6,10 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use conclave_base::platform::files;
 use conclave_shared::text::decode;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
-
-use crate::platform::files;
 
 /// Size limit for these files, large enough for a system's bundle of CA certificates.
 const FILE_BYTES: u64 = 1 << 20;

@@ -43,4 +43,4 @@ pub use token::{
     check_not_login_name, chosen_name, fits_in_token, mentions_token, revocation_key,
     revocation_keys, token_name,
 };
-pub use web_tls::WebTls;
+pub(crate) use web_tls::WebTls;

@@ -5,9 +5,8 @@ use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwapOption;
 use conclave_shared::api::access::{Permission, RECORD_KEYS, TokenClaims};
+use conclave_state::{Record, State};
 use serde::{Deserialize, Serialize};
-
-use crate::state::{Record, State};
 
 /// Returns the key of a token's record.
 #[must_use]

@@ -147,8 +147,10 @@ impl Secret {
         let mut paths: Vec<_> = file.into_iter().chain(stored.as_deref()).collect();
         paths.dedup();
         for path in paths.iter().filter(|path| files::is_world_readable(path)) {
-            let command =
-                crate::platform::files::privacy_command(path, crate::util::shell::quoted_path);
+            let command = conclave_base::platform::files::privacy_command(
+                path,
+                conclave_base::util::shell::quoted_path,
+            );
             warnings.push(format!(
                 "every user of this machine can read the secret: run {command}"
             ));
@@ -158,7 +160,7 @@ impl Secret {
         };
         let previous = stored.as_deref().filter(|it| *it != path);
         let secret = Self::read(path).map_err(|error| {
-            let cause = crate::platform::files::explain(path, &error);
+            let cause = conclave_base::platform::files::explain(path, &error);
             let problem = format!("cannot read the secret `{}`: {cause}", path.display());
             let step = "-secret must name a secret file that the node's user can read";
             match (file, previous) {

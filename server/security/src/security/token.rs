@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use conclave_base::util::token_keys::TokenKeys;
 use conclave_shared::api::access::{
     Permission, REVOCATION_KEYS, RecordedClaims, TOKEN_PREFIX, TokenClaims,
 };
@@ -15,7 +16,6 @@ use ring::hmac;
 use subtle::ConstantTimeEq as _;
 
 use super::record::{RecordLink, record_key};
-use crate::util::token_keys::TokenKeys;
 
 const MALFORMED: &str =
     "the token is invalid: it is incomplete, or was not made by conclave token create";
@@ -270,7 +270,7 @@ impl VerifiedToken {
     }
 
     /// Returns a recorded token, which allows nothing until it has learned its record.
-    pub(crate) fn recorded(name: String, id: String) -> Self {
+    pub fn recorded(name: String, id: String) -> Self {
         let claims = TokenClaims {
             name,
             allow: Vec::new(),

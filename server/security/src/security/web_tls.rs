@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use conclave_base::platform::SYSTEM_AUTHORITIES;
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -12,11 +13,10 @@ use tokio_rustls::TlsConnector;
 use super::authority::AuthorityVerifier;
 use super::tls::tls_error;
 use super::{AuthorityFile, MaybeTls, crypto};
-use crate::platform::SYSTEM_AUTHORITIES;
 
 /// Whom a client of such a server trusts.
 #[derive(Debug)]
-pub struct WebTls(Arc<ClientConfig>);
+pub(crate) struct WebTls(Arc<ClientConfig>);
 
 impl WebTls {
     /// Trusts the authorities in `bundle`, or else the system's. A system without a file of them, such
@@ -25,7 +25,7 @@ impl WebTls {
     /// # Errors
     ///
     /// The bundle cannot be read, or has no authority.
-    pub fn trusting(bundle: Option<&Path>) -> io::Result<Self> {
+    pub(crate) fn trusting(bundle: Option<&Path>) -> io::Result<Self> {
         let read = |path: &Path| AuthorityFile::read(path).and_then(AuthorityVerifier::new);
         let verifier = match bundle {
             Some(path) => Some(read(path)?),
@@ -53,7 +53,7 @@ impl WebTls {
     /// # Errors
     ///
     /// `InvalidInput` for a malformed name, `InvalidData` if TLS fails, or the stream's error.
-    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+    pub(crate) async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
         host: &str,
@@ -67,7 +67,7 @@ impl WebTls {
 
     /// Returns true if a handshake has failed because no trusted authority has signed the certificate.
     #[must_use]
-    pub fn is_unknown_authority(error: &io::Error) -> bool {
+    pub(crate) fn is_unknown_authority(error: &io::Error) -> bool {
         let Some(Error::InvalidCertificate(refusal)) = tls_error(error) else {
             return false;
         };

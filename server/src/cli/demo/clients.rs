@@ -4,14 +4,13 @@ use std::f64::consts::TAU;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, Held, Result};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-
-use crate::runtime::clock;
 
 /// Pause between the writes of the shop, and before a client tries again after an outage.
 const PAUSE: Duration = Duration::from_secs(5);

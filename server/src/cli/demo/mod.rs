@@ -10,20 +10,20 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use conclave_base::platform::IS_WINDOWS;
+use conclave_base::platform::terminal::Keyboard;
+use conclave_base::runtime::clock;
+use conclave_commands::CommandResult;
+use conclave_commands::child::{IsolatedProcess, Signal, Signals};
+use conclave_commands::terminal::print_line;
+use conclave_commands::tool::ToolError;
 use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{NodeStatus, Role};
 
 use self::clients::DemoClients;
 use self::node::{DemoNode, free_etcd_ports, free_ports};
 use self::relay::PeerRelay;
-use super::client::CommandResult;
-use super::client::child::{IsolatedProcess, Signal, Signals};
-use super::client::terminal::print_line;
-use crate::cli::client::tool::ToolError;
 use crate::config::image::is_in_image;
-use crate::platform::IS_WINDOWS;
-use crate::platform::terminal::Keyboard;
-use crate::runtime::clock;
 
 /// The node that founds the cluster, and so leads first. Not node0, which serves the dashboard.
 const FOUNDER: u16 = 2;
@@ -56,7 +56,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         .tempdir()
         .map_err(ToolError::system)?;
     if cfg!(debug_assertions) {
-        super::client::say(crate::cli::UNOPTIMISED);
+        conclave_commands::say(crate::cli::UNOPTIMISED);
     }
     let first = free_ports()?;
     let first_etcd = flags.etcd.then(free_etcd_ports).transpose()?;

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use conclave_base::platform;
+use conclave_base::runtime::clock;
 use conclave_client::Conclave;
+use conclave_commands::child::{self, IsolatedProcess};
+use conclave_commands::tool::{Status, ToolError};
 use conclave_shared::NodeStatus;
 
 use super::{CHECK_INTERVAL, DemoFlags};
-use crate::cli::client::child::{self, IsolatedProcess};
-use crate::cli::client::tool::{Status, ToolError};
 use crate::config::demo::IN_DEMO;
 use crate::config::image::is_in_image;
-use crate::platform;
-use crate::runtime::clock;
 
 /// The distances from a node's HTTP port to its Raft port, where the relay listens, and to the port
 /// behind the relay.

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 
+use conclave_base::platform;
 use futures::FutureExt as _;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -11,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::CHECK_INTERVAL;
 use super::node::{DemoNode, LISTEN_OFFSET, RAFT_OFFSET};
-use crate::{network, platform};
+use crate::network;
 
 /// The name of the node that is cut off.
 type CutOffNode = Option<String>;

@@ -3,12 +3,12 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
+use conclave_base::util::units::rough_duration;
 use conclave_shared::NodeStatus;
 
 use super::Finding;
 use crate::backup::{check_bucket, check_writable};
 use crate::config::{BackupTarget, Config};
-use crate::util::units::rough_duration;
 
 /// Longest wait for the destination, which may hang.
 const TIMEOUT: Duration = Duration::from_secs(10);

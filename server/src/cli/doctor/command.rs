@@ -5,9 +5,10 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use conclave_base::platform::ProcessStart;
+use conclave_base::util::shell::{quoted, quoted_path};
+
 use crate::config::HostPort;
-use crate::platform::ProcessStart;
-use crate::util::shell::{quoted, quoted_path};
 
 /// The configuration file of the service in the Debian package.
 const SERVICE_FILE: &str = "/etc/conclave/conclave.toml";
@@ -39,7 +40,7 @@ pub(super) fn general_advice() -> String {
 /// Returns the command for the node on this machine that listens at `address`.
 pub(super) async fn of_listener(address: &HostPort) -> Option<String> {
     let wanted = address.resolve().await.ok()?;
-    let own = crate::platform::network_addresses();
+    let own = conclave_base::platform::network_addresses();
     let covers = |bound: SocketAddr, wanted: &SocketAddr| {
         let is_here = wanted.ip().is_loopback() || own.contains(&wanted.ip());
         let is_anywhere = bound.ip().is_unspecified() && is_here;

@@ -3,14 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use conclave_core::storage::{
+    DataDirectory, DirectoryError, Identity, LowerBound, ResetRecord, last_known_members,
+    reset_command,
+};
 use conclave_shared::MemberAddress;
 
 use super::Finding;
 use crate::config::{Config, HostPort};
-use crate::storage::{
-    DataDirectory, DirectoryError, Identity, LowerBound, ResetRecord, last_known_members,
-    reset_command,
-};
 
 /// Facts about the data directory that other checks need.
 #[derive(Debug, Default)]

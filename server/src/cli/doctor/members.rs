@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
@@ -12,7 +13,6 @@ use super::network::targets_flag;
 use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
 use crate::config::{Config, FormationMode, HostPort};
-use crate::runtime::clock;
 
 /// Longest wait for a connection to a member. A request gets as much again.
 const ANSWER: Duration = Duration::from_secs(2);

@@ -24,7 +24,7 @@ pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding 
     };
     let (mib, capacity) = (limit.bytes / MIB, limit.capacity / MIB);
     let text = format!("{mib} MiB, of which keys may take {capacity} MiB");
-    let available = crate::platform::memory_bytes().unwrap_or(u64::MAX);
+    let available = conclave_base::platform::memory_bytes().unwrap_or(u64::MAX);
     if limit.bytes > available {
         let available = available / MIB;
         Finding::warn(

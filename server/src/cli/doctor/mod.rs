@@ -15,13 +15,13 @@ mod running;
 mod security;
 
 use clap::Parser;
+use conclave_commands::tool::Report;
 use conclave_shared::NodeStatus;
 use serde::Serialize;
 
 use self::directory::DirectoryInfo;
 use self::probe::ProbeFailure;
 use self::running::ProbedNode;
-use super::client::tool::Report;
 use crate::config::cli::Flags;
 use crate::config::{Config, FormationMode, HostPort};
 

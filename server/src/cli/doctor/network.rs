@@ -76,7 +76,7 @@ async fn loopback_remedy(config: &Config, dir_info: &DirectoryInfo) -> Option<&'
     }
     // The running node may have an -rlisten that was not passed.
     let port = config.raft_listen.port;
-    let mut own = crate::platform::network_addresses().into_iter();
+    let mut own = conclave_base::platform::network_addresses().into_iter();
     if dir_info.is_in_use && own.any(|ip| is_in_use(&[SocketAddr::new(ip, port)])) {
         return None;
     }
@@ -144,7 +144,7 @@ pub(super) async fn ports(
                 what,
                 format!(
                     "cannot be bound: {error}; {}",
-                    crate::platform::bind_advice(&error)
+                    conclave_base::platform::bind_advice(&error)
                         .filter(|_| error.kind() != io::ErrorKind::AddrInUse)
                         .unwrap_or("stop the process using it, or choose another port")
                 ),
@@ -197,7 +197,7 @@ async fn shared_port(config: &Config) -> Option<Finding> {
 fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
     let mut bound = Vec::new();
     for address in addresses {
-        match crate::platform::bind(*address) {
+        match conclave_base::platform::bind(*address) {
             Ok(listener) => bound.push(listener),
             // `localhost` may name ::1 on a machine without IPv6.
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {}

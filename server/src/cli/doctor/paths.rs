@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::Finding;
 use super::probe::{MemberProbe, ProbeFailure};
 use crate::config::HostPort;
-use crate::runtime::clock;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);

@@ -3,11 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use conclave_base::platform::connection_advice;
 use conclave_client::{Conclave, Error, ErrorCause, ErrorKind, Response};
+use conclave_security::security::Secret;
 
 use crate::config::HostPort;
-use crate::platform::connection_advice;
-use crate::security::Secret;
 
 /// Logs in with the node's secret, if it has one.
 #[derive(Default)]

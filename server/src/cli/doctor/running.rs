@@ -3,6 +3,7 @@
 //! A running node is judged only by its own settings. With other settings, `doctor` reports only
 //! what the node says about itself, and names the command for a full check.
 
+use conclave_security::security::{SECRET_FILE, Secret};
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::directory::DirectoryInfo;
@@ -10,7 +11,6 @@ use super::probe::{MemberProbe, ProbeFailure};
 use super::security::is_securing;
 use super::{members, network};
 use crate::config::{Config, HostPort};
-use crate::security::{SECRET_FILE, Secret};
 
 /// The answer at an HTTP address at which a node may run.
 pub(super) struct ProbedNode {

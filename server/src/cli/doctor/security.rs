@@ -1,5 +1,7 @@
 //! Checks the secret and the certificate.
 
+use conclave_base::runtime::clock;
+use conclave_security::security::{CustomCertificate, missing_from_certificate};
 use conclave_shared::NodeStatus;
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::CertificateValidity;
@@ -8,8 +10,6 @@ use super::Finding;
 use super::directory::DirectoryInfo;
 use super::probe::MemberProbe;
 use crate::config::{Config, SecretPlan};
-use crate::runtime::clock;
-use crate::security::{CustomCertificate, missing_from_certificate};
 
 const WHAT: &str = "security";
 const STILL_SECURING: &str = "runs with -securing, so it still admits clients without a token";

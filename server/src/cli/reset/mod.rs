@@ -6,23 +6,24 @@ mod line;
 use std::io;
 use std::path::Path;
 
-use super::client::tool::{Report, Status, ToolError};
-use super::state_report::directory_error;
-use crate::multi;
-use crate::security::SECRET_FILE;
-use crate::storage::{
+use conclave_api::multi;
+use conclave_base::util::shell::{flag, quoted_path};
+use conclave_base::util::text::escape_controls;
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_core::storage::{
     DataDirectory, DeletionError, DirectoryError, FormerMember, LowerBound, MultiFolder,
     ResetRecord, delete_command, directory_of_left, has_node_files, refuse_root, reset_command,
 };
-use crate::util::shell::{flag, quoted_path};
-use crate::util::text::escape_controls;
+use conclave_security::security::SECRET_FILE;
+
+use super::state_report::directory_error;
 
 pub(super) use line::Reset;
 
 pub(super) async fn run(options: &Reset, say: fn(&str)) -> Result<Report, ToolError> {
     let unlocked = look_at(&options.data_dir)?;
     let lines = if let Some(folder) = &options.delete {
-        let deleted = unlocked.delete_left(folder)?;
+        let deleted = unlocked.delete_left(folder).map_err(deletion_error)?;
         vec![format!("deleted `{}`", deleted.display())]
     } else {
         let directory = lock(&options.data_dir)?;
@@ -229,17 +230,15 @@ fn next_step(record: &ResetRecord) -> String {
     )
 }
 
-impl From<DeletionError> for ToolError {
-    fn from(error: DeletionError) -> Self {
-        let status = match error {
-            DeletionError::Directory(error) => return directory_error(error),
-            DeletionError::NotLeft { .. } => Status::Usage,
-            DeletionError::Needed(_) => Status::Busy,
-            DeletionError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
-                Status::NoInput
-            }
-            DeletionError::Io { .. } => Status::Disk,
-        };
-        Self::new(status, error.to_string())
-    }
+fn deletion_error(error: DeletionError) -> ToolError {
+    let status = match error {
+        DeletionError::Directory(error) => return directory_error(error),
+        DeletionError::NotLeft { .. } => Status::Usage,
+        DeletionError::Needed(_) => Status::Busy,
+        DeletionError::Io { ref source, .. } if source.kind() == io::ErrorKind::NotFound => {
+            Status::NoInput
+        }
+        DeletionError::Io { .. } => Status::Disk,
+    };
+    ToolError::new(status, error.to_string())
 }

@@ -11,15 +11,14 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches as _, Parser};
+use conclave_base::util::units::duration_flag;
 use conclave_client::Conclave;
+use conclave_commands::credentials::CredentialFlags;
+use conclave_commands::terminal::make_output_private;
+use conclave_commands::token_list::{self, ListFlags};
+use conclave_commands::tool::{Report, Status, ToolError, how_to_log_in};
+use conclave_security::security::{chosen_name, client_name, token_name};
 use conclave_shared::api::access::Permission;
-
-use super::client::credentials::CredentialFlags;
-use super::client::token_list::{self, ListFlags};
-use super::client::tool::{Report, Status, ToolError, how_to_log_in};
-use crate::cli::client::terminal::make_output_private;
-use crate::security::{chosen_name, client_name, token_name};
-use crate::util::units::duration_flag;
 
 /// Time limit for one request, long enough to wait out an election.
 const REQUEST: Duration = Duration::from_secs(15);

@@ -4,17 +4,17 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
+use conclave_base::util::units::date;
+use conclave_commands::credentials::read_secret;
+use conclave_commands::token_list::permissions_text;
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_security::security::{Secret, TokenText};
 use conclave_shared::api::access::{RecordedClaims, TOKEN_PREFIX, TokenClaims};
 use serde::de::DeserializeOwned;
 
 use super::{CreateFlags, token_report};
-use crate::cli::client::credentials::read_secret;
-use crate::cli::client::token_list::permissions_text;
-use crate::cli::client::tool::{Report, Status, ToolError};
-use crate::runtime::clock;
-use crate::security::{Secret, TokenText};
-use crate::util::text::escape_controls;
-use crate::util::units::date;
 
 /// Signs a token or a certificate that carries its own permissions.
 pub(super) fn create(

@@ -3,7 +3,10 @@
 //! A change has no request id, so it is sent once. If its outcome is unknown, the list shows whether
 //! it was applied.
 
+use conclave_base::runtime::clock;
 use conclave_client::{Conclave, ErrorKind, Request};
+use conclave_commands::token_list::{permissions_text, state_text};
+use conclave_commands::tool::{Report, Status, ToolError};
 use conclave_shared::api::access::{Permission, RecordedClaims};
 use conclave_shared::api::tokens::{
     CreateToken, SetPermissions, TokenChanged, TokenList, TokenState,
@@ -13,9 +16,6 @@ use serde::Serialize;
 use super::offline::signing_secret;
 use super::revocation::{created_tokens_note, refusal_outcome};
 use super::{CreateFlags, NodeFlags, token_report};
-use crate::cli::client::token_list::{permissions_text, state_text};
-use crate::cli::client::tool::{Report, Status, ToolError};
-use crate::runtime::clock;
 
 const ROUTE: &str = "/api/tokens";
 

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_base::util::text::escape_controls;
 use conclave_client::Conclave;
+use conclave_commands::tool::{Report, Status, ToolError};
+use conclave_security::security::{revocation_key, token_name};
 use conclave_shared::api::login::hash_revocation_key;
 use conclave_shared::api::tokens::{TokenChanged, TokenList, TokenState};
 use conclave_shared::{ClusterStatus, MemberStatus};
 use serde_json::json;
 
 use super::{RevokeFlags, connect, recorded};
-use crate::cli::client::tool::{Report, Status, ToolError};
-use crate::runtime::clock;
-use crate::security::{revocation_key, token_name};
-use crate::util::text::escape_controls;
 
 /// How long `revoke` waits for all members to apply the revocation.
 const APPLIED_WITHIN: Duration = Duration::from_secs(2);

@@ -7,12 +7,12 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_base::platform;
+use conclave_core::storage::{DataDirectory, LowerBound, last_known_members};
 use futures::future::{join, join_all};
 
 use self::choice::{HostChoice, NetworkFacts, ResolvedPeer};
 use super::{Config, FormationMode, HostPort};
-use crate::platform;
-use crate::storage::{DataDirectory, LowerBound, last_known_members};
 
 /// Time limit for resolving a peer's name. Looking up a stopped container's name may hang.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
@@ -21,7 +21,7 @@ const HOST_NAME_CHARACTERS: usize = 40;
 
 /// Where the advertised addresses come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AddressOrigin {
+pub(crate) enum AddressOrigin {
     /// `-haddr` or `-raddr` is set.
     Given,
     Default,
@@ -33,7 +33,7 @@ pub enum AddressOrigin {
 /// The machine has no address that other machines can reach, or several.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this machine has {}: set -haddr and -raddr to the address that the other nodes can reach", describe(.candidates))]
-pub struct UndecidedAddress {
+pub(crate) struct UndecidedAddress {
     pub candidates: Vec<IpAddr>,
     /// The node is a member that last ran with a network address, so `localhost` would be wrong.
     pub is_required: bool,
@@ -102,7 +102,7 @@ impl StoredNode {
 impl Config {
     /// Returns the entries of `-join` or `-cluster`.
     #[must_use]
-    pub fn listed_nodes(&self) -> &[HostPort] {
+    pub(crate) fn listed_nodes(&self) -> &[HostPort] {
         match &self.forming {
             FormationMode::List(list) => list,
             FormationMode::Alone | FormationMode::Discover { .. } => &self.join,
@@ -111,7 +111,7 @@ impl Config {
 
     /// Returns true if the settings leave the advertised addresses to [`Self::derive_addresses`].
     #[must_use]
-    pub fn may_derive_addresses(&self) -> bool {
+    pub(crate) fn may_derive_addresses(&self) -> bool {
         self.address_origin != AddressOrigin::Given
             && (!self.join.is_empty() || self.forming != FormationMode::Alone)
             && self.http_listen.is_unspecified()
@@ -121,7 +121,7 @@ impl Config {
 
     /// Replaces the default addresses and name where that applies, and sets `address_origin`.
     /// `last_address` is the HTTP address of the last start.
-    pub async fn derive_addresses(&mut self, last_address: Option<&str>) {
+    pub(crate) async fn derive_addresses(&mut self, last_address: Option<&str>) {
         if !self.may_derive_addresses() {
             return;
         }

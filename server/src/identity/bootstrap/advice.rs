@@ -5,13 +5,12 @@
 
 use std::path::Path;
 
-use conclave_shared::MemberAddress;
-
-use crate::raft::NodeId;
-use crate::storage::{
+use conclave_base::util::shell::{quoted, quoted_path};
+use conclave_core::raft::NodeId;
+use conclave_core::storage::{
     HealingRecord, delete_command, is_bound_to_name, reset_advice, reset_command,
 };
-use crate::util::shell::{quoted, quoted_path};
+use conclave_shared::MemberAddress;
 
 /// Returns the advice for the node `own`. `members` is its last known membership, or empty.
 pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddress]) -> String {
@@ -107,8 +106,9 @@ pub(super) fn for_leftovers(record: &HealingRecord) -> String {
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::storage::ResetRecord;
+
     use super::*;
-    use crate::storage::ResetRecord;
 
     #[test]
     fn a_used_name_gets_advice_that_the_directory_accepts() {

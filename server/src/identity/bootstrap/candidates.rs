@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use conclave_core::formation::{
+    FormRequest, FormationState, Group, Reply, SeekerState, normalised,
+};
 use futures::{StreamExt, stream};
 
 use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
-use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
 use crate::identity::http_client::{GetFailure, HttpFailure};
 use crate::identity::peer_status::who_is_at_http;
 use crate::network::ask_forming;

@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
+use conclave_core::formation::is_same_address;
+use conclave_core::node::{EntryPresence, is_dead};
+use conclave_core::raft::{EntryId, NodeId};
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::decision::{FaultCause, NameHolder};
 use crate::config::HostPort;
-use crate::formation::is_same_address;
 use crate::identity::peer_status::leads_with_quorum;
-use crate::node::{EntryPresence, is_dead};
-use crate::raft::{EntryId, NodeId};
 
 /// Bounds the delay of a start by an unreachable member, whatever `-round-trip` is.
 const MAX_TIME_TO_REACH: Duration = Duration::from_secs(2);

@@ -4,7 +4,13 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_base::runtime::clock;
+use conclave_core::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
+use conclave_core::node::Reason;
+use conclave_core::raft::Member;
+use conclave_core::storage::{Formation, Identity, Storage};
 use conclave_shared::api::cause::Cause;
+use conclave_state::CLUSTER_FORMAT;
 
 use super::candidates::{Candidates, PollRound};
 use super::identity::save_identity;
@@ -13,14 +19,8 @@ use super::join::JoinOptions;
 use super::presence::FoundingRole;
 use crate::config::{AddressOrigin, FormationMode, HostPort};
 use crate::discovery::Advert;
-use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::identity::parts::NodeParts;
-use crate::node::Reason;
-use crate::raft::Member;
 use crate::running::RunningNode;
-use crate::runtime::clock;
-use crate::state::CLUSTER_FORMAT;
-use crate::storage::{Formation, Identity, Storage};
 
 /// Pause between polling rounds.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -8,6 +8,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::{Invitation, Node, Reason, SILENT, VotingMode};
+use conclave_core::raft::NodeId;
+use conclave_core::storage::{DataDirectory, HealingRecord, Identity, Storage};
 use conclave_shared::MemberAddress;
 use conclave_shared::api::cause::{Cause, HEALING};
 use conclave_shared::api::cluster::HealingStatus;
@@ -20,11 +24,7 @@ use super::join::JoinOptions;
 use super::{advice, marks, survey};
 use crate::config::HostPort;
 use crate::identity::parts::{NodeParts, peer_flags};
-use crate::node::{Invitation, Node, Reason, SILENT, VotingMode};
-use crate::raft::NodeId;
 use crate::running::{RunningNode, voting_mode};
-use crate::runtime::{self, clock};
-use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time beyond `-join-timeout` while the leader waits to be sure that the old id is unreachable.

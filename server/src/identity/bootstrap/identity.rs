@@ -1,6 +1,9 @@
 //! Plans a start from the data directory, the flags and the leader's answer, and saves a new identity.
 
 use anyhow::Context as _;
+use conclave_core::formation::{DirectoryId, Group, SeekerState};
+use conclave_core::metrics::Metrics;
+use conclave_core::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 use super::decision::{
     DirectoryState, FaultCause, NameHolder, StartDecision, decide, needs_answer,
@@ -11,11 +14,8 @@ use super::marks;
 use super::presence::FoundingRole;
 use super::survey::{Survey, known_members, open};
 use crate::config::Config;
-use crate::formation::{DirectoryId, Group, SeekerState};
 use crate::identity::parts::{NodeParts, group, peer_flags};
-use crate::metrics::Metrics;
 use crate::running::member;
-use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 /// A [`StartDecision`], with what is needed to carry it out. A `DirectoryId` is present if an earlier,
 /// unfinished start has already given the data directory an id.
@@ -201,7 +201,7 @@ async fn survey(
     Ok(survey)
 }
 
-/// Persists an identity before it is used (invariant 10 in `docs/architecture.md`). Afterwards the
+/// Persists an identity before it is used (invariant 10 of `conclave_core`). Afterwards the
 /// previous identity can no longer be restored.
 pub(super) fn save_identity(
     directory: Option<&DataDirectory>,

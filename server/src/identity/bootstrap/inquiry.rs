@@ -2,6 +2,11 @@
 
 use std::future::ready;
 
+use conclave_base::runtime::{self, clock};
+use conclave_core::formation::is_same_address;
+use conclave_core::node::EntryPresence;
+use conclave_core::raft::EntryId;
+use conclave_core::storage::Identity;
 use conclave_shared::{MemberAddress, NodeStatus};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, join, join_all};
@@ -9,14 +14,9 @@ use futures::future::{OptionFuture, join, join_all};
 use super::decision::{DirectoryState, NameHolder};
 use super::evidence::{IdFault, LeaderAnswer, OwnFacts, ProbeAnswer, time_to_reach};
 use crate::config::{AddressOrigin, HostPort};
-use crate::formation::is_same_address;
 use crate::identity::parts::{NodeParts, members_named};
 use crate::identity::peer_status::{self, answer_limit, asker, leads_with_quorum};
 use crate::network::{PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry};
-use crate::node::EntryPresence;
-use crate::raft::EntryId;
-use crate::runtime::{self, clock};
-use crate::storage::Identity;
 
 /// The inputs that the cluster gives to the decision.
 #[derive(Debug)]

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_base::runtime::clock;
+use conclave_core::formation::DirectoryId;
+use conclave_core::node::{Invitation, VotingMode};
+use conclave_core::storage::{Formation, Identity, Storage};
 use tokio::sync::{mpsc, oneshot};
 
 use super::identity::save_identity;
 use super::join::{self, JoinOptions};
 use super::predecessor;
-use crate::formation::DirectoryId;
 use crate::identity::parts::NodeParts;
 use crate::network::{InviteHandler, WaitingNode};
-use crate::node::{Invitation, VotingMode};
 use crate::running::{RunningNode, member, voting_mode};
-use crate::runtime::clock;
-use crate::storage::{Formation, Identity, Storage};
 
 /// How long to wait, after a failed join request, for a membership that contains this node anyway.
 const MEMBERSHIP_WAIT: Duration = Duration::from_secs(5);
@@ -138,7 +138,7 @@ async fn adopt(
     directory: Option<DirectoryId>,
 ) -> anyhow::Result<RunningNode> {
     let identity = Identity {
-        format: crate::state::FIRST_FORMAT,
+        format: conclave_state::FIRST_FORMAT,
         cluster: invitation.cluster,
         id: invitation.id,
         name: parts.config.name.clone(),

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_core::node::{JoinRequest, Node, Reason};
+use conclave_security::security::NodeSecurity;
 use conclave_shared::api::cause::Cause;
 use conclave_shared::{ErrorCode, Problem};
 
@@ -11,9 +14,6 @@ use super::replacement::{NameCheck, Successor};
 use crate::config::{Config, HostPort};
 use crate::identity::http_client::{self, HttpFailure};
 use crate::network::{AskError, ask_to_join};
-use crate::node::{JoinRequest, Node, Reason};
-use crate::runtime::clock;
-use crate::security::NodeSecurity;
 
 /// Delay between retries.
 const PAUSE: Duration = Duration::from_millis(250);

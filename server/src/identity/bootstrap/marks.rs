@@ -1,13 +1,14 @@
 //! Records in the lower bound what the cluster has shown about a directory. A later start may find no
 //! leader, and must still not vote. A replaced id needs no record: it counts in no quorum.
 
+use conclave_base::runtime;
+use conclave_core::storage::{Identity, LowerBound};
+
 use super::advice;
 use super::decision::FaultCause;
 use super::evidence::IdFault;
 use super::inquiry::Findings;
 use crate::identity::parts::NodeParts;
-use crate::runtime;
-use crate::storage::{Identity, LowerBound};
 
 /// Records an older copy or a log that is ahead. The log must be closed, and end at `last_index`.
 pub(crate) async fn record(

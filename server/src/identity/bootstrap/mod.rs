@@ -18,19 +18,19 @@ mod replacement;
 mod survey;
 mod wrong_cluster;
 
+use conclave_base::runtime;
+use conclave_core::formation::DirectoryId;
+use conclave_core::node::{RaftStartError, Reason};
+use conclave_core::raft::ClusterId;
+use conclave_core::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use conclave_shared::api::cause::Cause;
+use conclave_state::CLUSTER_FORMAT;
 
 use super::loopback;
 use super::parts::{NodeParts, group, members_named, peer_flags};
 use super::second_cluster;
 use crate::config::Config;
-use crate::formation::DirectoryId;
-use crate::node::{RaftStartError, Reason};
-use crate::raft::ClusterId;
 use crate::running::RunningNode;
-use crate::runtime;
-use crate::state::CLUSTER_FORMAT;
-use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use identity::save_identity;
 use join::JoinOptions;
 

@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_core::node::{SILENT, VotingMode};
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::join::{self, JoinOptions, NotAdded};
@@ -14,9 +16,7 @@ use super::replacement::Successor;
 use crate::config::HostPort;
 use crate::identity::parts::NodeParts;
 use crate::identity::peer_status;
-use crate::node::{SILENT, VotingMode};
 use crate::running::voting_mode;
-use crate::runtime::clock;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A predecessor that is still stopping may answer for this long after the first refusal.

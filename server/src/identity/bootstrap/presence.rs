@@ -4,18 +4,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
-use crate::config::Config;
-use crate::formation::{
+use conclave_base::runtime::{self, clock};
+use conclave_core::formation::{
     DirectoryId, FormRequest, FormationState, Founding, Group, PledgeStore, Reply, Seeker,
     SeekerState, SeekerStep,
 };
+use conclave_core::node::Node;
+use conclave_core::raft::{Member, NodeId};
+use conclave_core::storage::{Identity, write_seeking};
+use parking_lot::Mutex;
+
+use crate::config::Config;
 use crate::network::{FormHandler, PeerServer};
-use crate::node::Node;
-use crate::raft::{Member, NodeId};
-use crate::runtime::{self, clock};
-use crate::storage::{Identity, write_seeking};
 
 /// Writes to `DIR/formation.json`; does nothing for an in-memory node.
 #[derive(Debug)]
@@ -212,10 +212,11 @@ fn founding_for(
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::formation::Founder;
+    use conclave_core::raft::ClusterId;
+    use conclave_core::storage::Formation;
+
     use super::*;
-    use crate::formation::Founder;
-    use crate::raft::ClusterId;
-    use crate::storage::Formation;
 
     #[test]
     fn only_a_founder_whose_id_is_a_members_is_told_its_place() {
@@ -231,7 +232,7 @@ mod tests {
             founders: vec![founder(1), founder(2)],
         };
         let identity = Identity {
-            format: crate::state::FIRST_FORMAT,
+            format: conclave_state::FIRST_FORMAT,
             cluster,
             id: 1,
             name: "n".to_owned(),

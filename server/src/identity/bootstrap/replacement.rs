@@ -4,13 +4,13 @@
 //! needs evidence that it is the member's successor. The leader decides whether the member is silent.
 //! It cannot see the evidence.
 
+use conclave_core::formation::is_same_address;
+use conclave_core::raft::{ClusterId, NodeId};
+use conclave_core::storage::{DataDirectory, HealingRecord, ResetRecord};
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use crate::config::{AddressOrigin, Config, HostPort};
-use crate::formation::is_same_address;
 use crate::identity::peer_status;
-use crate::raft::{ClusterId, NodeId};
-use crate::storage::{DataDirectory, HealingRecord, ResetRecord};
 
 /// What shows that this node is the successor of the members of its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

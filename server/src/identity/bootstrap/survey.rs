@@ -5,20 +5,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_base::runtime::clock;
+use conclave_base::util::shell::quoted;
+use conclave_core::formation::SeekerState;
+use conclave_core::metrics::Metrics;
+use conclave_core::raft::{Member, NodeId};
+use conclave_core::storage::{
+    DataDirectory, DirectoryError, Formation, HealingRecord, Identity, LowerBound, OpenError,
+    ResetRecord, Storage, delete_command, last_known_members, reset_command,
+};
 use conclave_shared::MemberAddress;
 
 use super::advice;
 use super::decision::{DirectoryState, FaultCause};
 use super::evidence::IdFault;
-use crate::formation::SeekerState;
-use crate::metrics::Metrics;
-use crate::raft::{Member, NodeId};
-use crate::runtime::clock;
-use crate::storage::{
-    DataDirectory, DirectoryError, Formation, HealingRecord, Identity, LowerBound, OpenError,
-    ResetRecord, Storage, delete_command, last_known_members, reset_command,
-};
-use crate::util::shell::quoted;
 
 /// How long the tasks of a stopped node may take to close its log.
 const LOG_CLOSE_WAIT: Duration = Duration::from_secs(5);

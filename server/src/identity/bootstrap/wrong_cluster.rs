@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::Node;
+use conclave_core::storage::reset_advice;
 use conclave_shared::api::cluster::NodeInfo;
 use futures::future::join_all;
 
 use crate::config::Config;
 use crate::identity::parts::members_named;
 use crate::identity::peer_status::who_is_at;
-use crate::node::Node;
 use crate::running::RunningNode;
-use crate::runtime::{self, clock};
-use crate::storage::reset_advice;
 
 /// Timeout for each check that delays serving clients.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);

@@ -6,19 +6,19 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_core::formation::DirectoryId;
+use conclave_core::node::{JoinOutcome, Node, ReadOptions, ServiceError};
+use conclave_core::storage::{DataDirectory, Storage};
 use conclave_shared::ReadLevel;
 
 use crate::config::{FormationMode, HostPort};
-use crate::formation::DirectoryId;
 use crate::identity::bootstrap;
 use crate::identity::bootstrap::join::JoinOptions;
 use crate::identity::http_client::{GetFailure, HttpFailure};
 use crate::identity::loopback;
 use crate::identity::parts::NodeParts;
 use crate::identity::peer_status::{who_is_at_http, who_is_at_raft};
-use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
 use crate::running::RunningNode;
-use crate::storage::{DataDirectory, Storage};
 
 /// Longest wait for one peer's answer.
 const ANSWER: Duration = Duration::from_secs(2);

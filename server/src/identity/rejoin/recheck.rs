@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_core::node::Reason;
 use conclave_shared::NodeStatus;
 
 use crate::identity::bootstrap::healing;
@@ -11,9 +13,7 @@ use crate::identity::bootstrap::{
 };
 use crate::identity::parts::{NodeParts, peer_flags};
 use crate::identity::peer_status;
-use crate::node::Reason;
 use crate::running::RunningNode;
-use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A leader sends heartbeats within this time of a start, so the first checks come sooner.

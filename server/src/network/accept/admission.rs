@@ -6,17 +6,17 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use conclave_core::node::Reason;
+use conclave_core::raft::NodeId;
+use conclave_security::security::{
+    MaybeTls, NEEDS_SECRET, NodeSecurity, OpenTo, public_refusal, securing_refusal, starts_with_tls,
+};
 use conclave_shared::api::cause::Cause;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 use super::stray_http;
 use crate::network::wire::{Connection, HelloAck, framed, send, set_socket_options};
-use crate::node::Reason;
-use crate::raft::NodeId;
-use crate::security::{
-    MaybeTls, NEEDS_SECRET, NodeSecurity, OpenTo, public_refusal, securing_refusal, starts_with_tls,
-};
 
 /// Maximum size of the set of logged refusals. The set is cleared when full.
 const REFUSALS: usize = 256;

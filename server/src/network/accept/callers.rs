@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::network::PeerAddress;
 use crate::network::wire::{FirstFrame, Handshake};
-use crate::runtime::clock;
 
 /// Maximum callers kept; the least recently seen is evicted.
 const MOST: usize = 16;
@@ -24,7 +24,7 @@ pub(super) fn advertised_raft(first: &FirstFrame<Handshake>) -> Option<String> {
 
 /// The latest callers, newest first.
 #[derive(Debug, Default)]
-pub struct RaftCallers {
+pub(crate) struct RaftCallers {
     seen: Mutex<VecDeque<(PeerAddress, Instant)>>,
     has_new: Notify,
 }
@@ -52,14 +52,14 @@ impl RaftCallers {
 
     /// Returns the nodes that have opened a connection within `age`.
     #[must_use]
-    pub fn within(&self, age: Duration) -> Vec<PeerAddress> {
+    pub(crate) fn within(&self, age: Duration) -> Vec<PeerAddress> {
         let seen = self.seen.lock();
         let recent = seen.iter().filter(|(_, at)| clock::since(*at) <= age);
         recent.map(|(caller, _)| caller.clone()).collect()
     }
 
     /// Waits for a node that has not called before. Serves one waiter. Cancel safe.
-    pub async fn next_new(&self) {
+    pub(crate) async fn next_new(&self) {
         self.has_new.notified().await;
     }
 }

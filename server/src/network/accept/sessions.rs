@@ -5,12 +5,12 @@ use std::future::Future;
 use std::io;
 use std::sync::Arc;
 
+use conclave_core::raft::NodeId;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::network::rpc::status::NO_MEMBER;
 use crate::network::wire::Purpose;
-use crate::raft::NodeId;
 
 /// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one
 /// for heartbeats and one for votes.

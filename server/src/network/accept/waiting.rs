@@ -4,24 +4,24 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::node::{Invitation, VotingMode};
+use conclave_core::raft::Member;
 use futures::future::BoxFuture;
 
 use crate::network::wire::{
     Connection, HelloAck, Invite, InviteReply, LocalNode, receive, send, send_introduced, within,
 };
-use crate::node::{Invitation, VotingMode};
-use crate::raft::Member;
 
 /// Longest wait for the invitation. The leader first commits an id for this node.
 const INVITATION_WAIT: Duration = Duration::from_secs(30);
 
 /// Accepts an invitation: persists the identity, starts Raft, and completes once Raft is running.
-pub type InviteHandler =
+pub(crate) type InviteHandler =
     Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// An empty node that waits for a leader's invitation.
 #[derive(Clone)]
-pub struct WaitingNode {
+pub(crate) struct WaitingNode {
     pub member: Member,
     pub voting: VotingMode,
     pub adopt: InviteHandler,

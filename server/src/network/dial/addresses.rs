@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use conclave_core::node::{RoundTrips, VotingMode, VotingModes};
+use conclave_core::raft::{Member, NodeId};
 use parking_lot::{Mutex, RwLock};
 
 use super::restarts::MemberProcesses;
 use crate::network::wire::{Introduction, LocalNode};
-use crate::node::{RoundTrips, VotingMode, VotingModes};
-use crate::raft::{Member, NodeId};
 
 /// Maximum number of reported addresses that a node records before it knows the membership.
 const REPORTS_BEFORE_MEMBERSHIP: usize = 64;
@@ -22,7 +22,7 @@ const REPORTS_BEFORE_MEMBERSHIP: usize = 64;
 /// The membership alone is not enough: if a majority changes address, there is no leader to update
 /// it.
 #[derive(Debug, Clone, Default)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     inner: Arc<RwLock<AddressTable>>,
     round_trips: RoundTrips,
     voting_modes: VotingModes,
@@ -47,13 +47,13 @@ struct ReportedAddress {
 impl Addresses {
     /// Returns the members' `-round-trip` values.
     #[must_use]
-    pub const fn round_trips(&self) -> &RoundTrips {
+    pub(crate) const fn round_trips(&self) -> &RoundTrips {
         &self.round_trips
     }
 
     /// Returns which members may be promoted.
     #[must_use]
-    pub const fn voting_modes(&self) -> &VotingModes {
+    pub(crate) const fn voting_modes(&self) -> &VotingModes {
         &self.voting_modes
     }
 
@@ -63,7 +63,7 @@ impl Addresses {
     }
 
     /// Records that a member runs with `-inmem`.
-    pub fn note_in_memory(&self, id: NodeId) {
+    pub(crate) fn note_in_memory(&self, id: NodeId) {
         self.processes.lock().note_in_memory(id);
     }
 
@@ -106,7 +106,7 @@ impl Addresses {
 
     /// Replaces the membership's addresses. Drops a reported address when the membership changes
     /// that member's address.
-    pub fn set(&self, members: BTreeMap<NodeId, Member>) {
+    pub(crate) fn set(&self, members: BTreeMap<NodeId, Member>) {
         let mut inner = self.inner.write();
         let AddressTable {
             members: before,
@@ -134,7 +134,7 @@ impl Addresses {
     }
 
     /// Records where a node of this name was found. A member and its replacement have the same name.
-    pub fn note_found(&self, name: &str, raft: &str) {
+    pub(crate) fn note_found(&self, name: &str, raft: &str) {
         for (id, _) in self.names().into_iter().filter(|(_, it)| it == name) {
             // Keep an equal entry: it may also hold a handshake's source IP.
             if self
@@ -148,7 +148,7 @@ impl Addresses {
     }
 
     /// Records the Raft address that a member reported; `from` is the connection's source address.
-    pub fn note(&self, id: NodeId, raft: &str, from: Option<SocketAddr>) {
+    pub(crate) fn note(&self, id: NodeId, raft: &str, from: Option<SocketAddr>) {
         let port = raft
             .rsplit_once(':')
             .and_then(|(_, port)| port.parse().ok());

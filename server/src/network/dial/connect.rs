@@ -5,6 +5,9 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use conclave_core::node::Reason;
+use conclave_core::raft::{Member, NodeId};
+use conclave_security::security::{MaybeTls, is_secret_mismatch, name_refused_secret};
 use conclave_shared::api::cause::Cause;
 use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -20,9 +23,6 @@ use crate::network::wire::{
     Connection, FirstFrame, Handshake, HelloAck, LocalNode, Purpose, framed, receive_introduced,
     send_introduced, set_socket_options, within,
 };
-use crate::node::Reason;
-use crate::raft::{Member, NodeId};
-use crate::security::{MaybeTls, is_secret_mismatch, name_refused_secret};
 
 /// Maximum concurrent connection attempts per member.
 const ATTEMPTS: usize = 6;

@@ -11,13 +11,12 @@ use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_base::util::hosts;
 use futures::future::{self, BoxFuture, Either, FutureExt, Shared};
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-
-use crate::runtime::clock;
-use crate::util::hosts;
 
 /// Delay before the next address is tried in parallel (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(100);
@@ -46,7 +45,7 @@ static NAMES_KNOWN: LazyLock<Mutex<HashMap<String, DnsEntry>>> = LazyLock::new(M
 /// # Errors
 ///
 /// The name does not resolve, or connecting fails for all of its addresses.
-pub async fn connect(address: &str) -> io::Result<TcpStream> {
+pub(crate) async fn connect(address: &str) -> io::Result<TcpStream> {
     if let Ok(address) = address.parse::<SocketAddr>() {
         return TcpStream::connect(address).await;
     }

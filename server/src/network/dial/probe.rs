@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::raft::NodeId;
 use futures::FutureExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -15,7 +16,6 @@ use super::connect::greet;
 use super::dns;
 use crate::network::rpc::status::NO_MEMBER;
 use crate::network::wire::{Handshake, HelloAck, LocalNode, Purpose, within};
-use crate::raft::NodeId;
 
 /// Most probes at one time. A further probe waits within the time for its lookup.
 const MAX_PROBES: usize = 16;
@@ -81,13 +81,13 @@ impl Prober {
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::raft::ClusterId;
+    use conclave_security::security::{MaybeTls, OpenTo};
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::network::PeerServer;
     use crate::network::wire::{framed, receive_introduced, send_introduced};
-    use crate::raft::ClusterId;
-    use crate::security::{MaybeTls, OpenTo};
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 

@@ -4,10 +4,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use conclave_base::platform::{SocketCounts, socket_counts};
+use conclave_base::runtime::clock;
 use tokio::net::TcpStream;
-
-use crate::platform::{SocketCounts, socket_counts};
-use crate::runtime::clock;
 
 /// Timeout multiplier once the peer has received everything: it may still be working, for example
 /// on a slow disk.

@@ -5,17 +5,16 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_core::raft::NodeId;
 use serde::{Deserialize, Serialize};
-
-use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// Most processes that are remembered, and most restarts that wait to be taken. The oldest go first.
 const LIMIT: usize = 256;
 
 /// This node's time from one start to its stop.
 #[derive(Debug, Clone, Copy)]
-pub struct OwnProcess {
+pub(crate) struct OwnProcess {
     number: u64,
     started: Instant,
     pub(in crate::network) is_in_memory: bool,
@@ -24,7 +23,7 @@ pub struct OwnProcess {
 impl OwnProcess {
     /// Returns a process that starts now, with a random number.
     #[must_use]
-    pub fn starting(data_dir: Option<&Path>) -> Self {
+    pub(crate) fn starting(data_dir: Option<&Path>) -> Self {
         Self {
             number: rand::random(),
             started: clock::now(),

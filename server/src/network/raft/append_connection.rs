@@ -4,15 +4,15 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_core::node::links::{AppendReplies, AppendSink, PendingAppends};
+use conclave_core::raft::encoded::Encoded;
+use conclave_security::security::socket_of;
 use futures::stream::{self, SplitStream};
 use futures::{SinkExt, StreamExt};
 
 use super::messages::decode_append_reply;
 use crate::network::dial::progress::{LOOKS, Movement};
 use crate::network::wire::{AppendReply, AppendRequest, Connection, encode};
-use crate::node::links::{AppendReplies, AppendSink, PendingAppends};
-use crate::raft::encoded::Encoded;
-use crate::security::socket_of;
 
 /// Longest time between two checks of a connection, so that progress shows before commits count as stalled.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -76,6 +76,10 @@ impl ReplyReader {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+    use conclave_core::node::links::{AppendSession, RpcError};
+    use conclave_core::raft::{Entry, LogId, Payload, TypeConfig, Vote};
+    use conclave_security::security::MaybeTls;
     use futures::channel::mpsc;
     use futures::stream::BoxStream;
     use openraft::raft::StreamAppendResult;
@@ -83,10 +87,6 @@ mod tests {
 
     use super::*;
     use crate::network::wire::{framed, receive, send};
-    use crate::node::links::{AppendSession, RpcError};
-    use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
-    use crate::runtime::clock;
-    use crate::security::MaybeTls;
 
     /// Returns the replies of a session, and the peer's end of its connection.
     async fn session(

@@ -7,14 +7,15 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use conclave_core::node::Contact;
+use conclave_core::raft::EntryId;
+use conclave_core::storage::LogStore;
+
 use crate::network::wire::AppendRequest;
-use crate::node::Contact;
-use crate::raft::EntryId;
-use crate::storage::LogStore;
 
 /// Compares heartbeats and appends with a node's log; clones share it.
 #[derive(Clone)]
-pub struct ConflictGuard {
+pub(crate) struct ConflictGuard {
     log: LogStore,
     contact: Contact,
     has_warned: Arc<AtomicBool>,
@@ -37,7 +38,7 @@ fn replaces(request: &AppendRequest, committed: EntryId) -> bool {
 
 impl ConflictGuard {
     #[must_use]
-    pub fn new(log: LogStore, contact: Contact) -> Self {
+    pub(crate) fn new(log: LogStore, contact: Contact) -> Self {
         Self {
             log,
             contact,

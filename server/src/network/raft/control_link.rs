@@ -8,15 +8,15 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
+use conclave_core::node::{BeatSender, Consensus};
+use conclave_core::raft::TypeConfig;
+use conclave_core::storage::SyncReport;
 use futures::SinkExt;
 
 use crate::network::wire::{
     BeatRequest, Connection, ControlReply, ControlRequest, encode_control, receive_control,
 };
-use crate::node::{BeatSender, Consensus};
-use crate::raft::TypeConfig;
-use crate::runtime::clock;
-use crate::storage::SyncReport;
 
 /// Maximum outstanding replies. Further requests wait.
 const UNDER_WAY: usize = 64;

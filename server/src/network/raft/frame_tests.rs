@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_random::{Random, rounds};
+use conclave_core::raft::encoded::Encoded;
+use conclave_core::raft::{Entry, LogId, Payload, TypeConfig, Vote};
+use conclave_core::storage::Storage;
 use conclave_shared::limits;
+use conclave_state::{
+    Command, Key, KeyCondition, LeaseAccess, LeaseId, Lifetime, Op, Put, RequestId, TxnCommand,
+    TxnOp,
+};
+use conclave_test_support::{Random, rounds};
 use openraft::RaftLogReader as _;
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 
 use crate::network::wire::{FRAME_BYTES, encode};
-use crate::raft::encoded::Encoded;
-use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
-use crate::state::{
-    Command, Key, KeyCondition, LeaseAccess, LeaseId, Lifetime, Op, Put, RequestId, TxnCommand,
-    TxnOp,
-};
-use crate::storage::Storage;
 
 const KINDS: usize = 5;
 /// Limit of a run of equal commands; above the number of entries in one request.

@@ -39,8 +39,9 @@ impl RecentAppends {
 
 #[cfg(test)]
 mod tests {
+    use conclave_core::raft::{Entry, LogId, Payload, Vote};
+
     use super::*;
-    use crate::raft::{Entry, LogId, Payload, Vote};
 
     #[test]
     fn only_committed_entries_before_the_newest_16_mib_must_be_applied() {

@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use conclave_base::runtime;
+use conclave_core::node::{PeerHandler, PeerReply, PeerRequest, ServiceError};
+use conclave_core::raft::NodeId;
 use conclave_shared::api::access::TOKEN_KEYS;
 use futures::StreamExt;
 use tokio::io::AsyncWrite;
@@ -18,9 +21,6 @@ use tracing::Instrument as _;
 use super::call_log;
 use super::calls::{WRITE_BYTES, put_frame, split, write_and_flush};
 use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode};
-use crate::node::{PeerHandler, PeerReply, PeerRequest, ServiceError};
-use crate::raft::NodeId;
-use crate::runtime;
 
 /// Maximum requests handled concurrently per peer.
 const CONCURRENT: usize = 4_096;

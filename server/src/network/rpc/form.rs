@@ -4,25 +4,25 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::formation::{FormRequest, Reply};
+use conclave_security::security::NodeSecurity;
 use futures::future::BoxFuture;
 
-use crate::formation::{FormRequest, Reply};
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
     Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose, receive,
     send, within,
 };
-use crate::security::NodeSecurity;
 
 /// Handles formation requests in every phase of the node.
-pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
+pub(crate) type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
 
 /// Queries the identity and formation state of the node at an address.
 ///
 /// # Errors
 ///
 /// The node is unreachable, takes no part in formation, or uses another protocol version.
-pub async fn ask_forming(
+pub(crate) async fn ask_forming(
     address: &str,
     question: &FormRequest,
     limit: Duration,

@@ -9,19 +9,20 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::node::{InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
+use conclave_core::raft::{Member, NodeId};
+use conclave_security::security::{NodeSecurity, is_secret_mismatch};
+
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
     HANDSHAKE, Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode, Purpose,
     receive, send, within,
 };
-use crate::node::{InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
-use crate::raft::{Member, NodeId};
-use crate::security::{NodeSecurity, is_secret_mismatch};
 
 /// Time allowed for the invited node to persist its identity and start Raft.
 const ADOPT_WAIT: Duration = Duration::from_secs(10);
 
-/// Runs on the leader; see [`crate::node::PeerClient::invite`].
+/// Runs on the leader; see [`conclave_core::node::PeerClient::invite`].
 pub(super) async fn invite(
     local: LocalNode,
     raft_address: String,
@@ -71,7 +72,7 @@ pub(super) async fn invite(
 
 /// Why a join request to one address failed.
 #[derive(Debug, thiserror::Error)]
-pub enum AskError {
+pub(crate) enum AskError {
     /// No usable response: retry, or try another address.
     #[error("{0}")]
     Unreachable(io::Error),
@@ -85,7 +86,7 @@ pub enum AskError {
 /// # Errors
 ///
 /// The address is unreachable or is not a Conclave node, or the cluster refuses the join.
-pub async fn ask_to_join(
+pub(crate) async fn ask_to_join(
     address: &str,
     request: &JoinRequest,
     limit: Duration,

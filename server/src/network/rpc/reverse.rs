@@ -6,6 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_core::node::PeerHandler;
+use conclave_core::raft::NodeId;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::{FutureExt, future};
 use parking_lot::Mutex;
@@ -15,15 +17,13 @@ use tokio_util::sync::CancellationToken;
 use super::call_server::serve_calls;
 use crate::network::Peers;
 use crate::network::wire::{Connection, HANDSHAKE, Purpose};
-use crate::node::PeerHandler;
-use crate::raft::NodeId;
 
 /// Pause before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The newest unused callback connection from each member; clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Callbacks(Arc<CallbackPool>);
+pub(crate) struct Callbacks(Arc<CallbackPool>);
 
 #[derive(Debug, Default)]
 struct CallbackPool {
@@ -81,7 +81,7 @@ impl Callbacks {
 
 /// While this node is the leader, opens callback connections to members and serves their requests.
 /// `returned` yields each member that replies to a heartbeat on a new connection.
-pub async fn offer_callbacks(
+pub(crate) async fn offer_callbacks(
     peers: Peers,
     handler: Arc<dyn PeerHandler>,
     leads: impl Fn() -> bool,

@@ -3,6 +3,8 @@
 
 use std::io;
 
+use conclave_core::node::{EntryPresence, PeerReply, PeerRequest};
+use conclave_core::raft::{ClusterId, EntryId, NodeId};
 use conclave_shared::NodeStatus;
 
 use crate::network::dial::connect::dial;
@@ -11,15 +13,13 @@ use crate::network::wire::{
     receive, send,
 };
 use crate::network::{Addresses, Peers};
-use crate::node::{EntryPresence, PeerReply, PeerRequest};
-use crate::raft::{ClusterId, EntryId, NodeId};
 
 /// The sender's id in such a request. No member has it.
 pub(in crate::network) const NO_MEMBER: NodeId = 0;
 
 /// A member of any cluster, and its Raft address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PeerAddress {
+pub(crate) struct PeerAddress {
     pub cluster: ClusterId,
     pub id: NodeId,
     pub raft: String,
@@ -30,7 +30,7 @@ pub struct PeerAddress {
 /// # Errors
 ///
 /// The node is unreachable, is not running, has another secret, or is another node.
-pub async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<NodeStatus> {
+pub(crate) async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<NodeStatus> {
     match call(peer, asker, PeerRequest::Status).await? {
         PeerReply::Status(json) => Ok(serde_json::from_slice(&json)?),
         _ => Err(io::ErrorKind::InvalidData.into()),
@@ -42,7 +42,7 @@ pub async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<Node
 /// # Errors
 ///
 /// As [`ask_status`]. Or no quorum confirms the leader.
-pub async fn ask_for_entry(
+pub(crate) async fn ask_for_entry(
     leader: &PeerAddress,
     asker: LocalNode,
     entry: EntryId,
@@ -58,14 +58,17 @@ pub async fn ask_for_entry(
 /// # Errors
 ///
 /// As [`ask_status`].
-pub async fn ask_advertised_address(peer: &PeerAddress, asker: LocalNode) -> io::Result<String> {
+pub(crate) async fn ask_advertised_address(
+    peer: &PeerAddress,
+    asker: LocalNode,
+) -> io::Result<String> {
     let (_, welcome) = connect(peer, asker).await?;
     Ok(welcome.sender.raft.ok_or(io::ErrorKind::InvalidData)?)
 }
 
 /// A running member that has accepted a connection for one request. The caller sets all time limits.
 #[derive(Debug)]
-pub struct ReachedMember(Connection);
+pub(crate) struct ReachedMember(Connection);
 
 impl ReachedMember {
     /// Connects to `peer`.
@@ -73,7 +76,7 @@ impl ReachedMember {
     /// # Errors
     ///
     /// As [`ask_status`].
-    pub async fn connect(peer: &PeerAddress, asker: LocalNode) -> io::Result<Self> {
+    pub(crate) async fn connect(peer: &PeerAddress, asker: LocalNode) -> io::Result<Self> {
         let (connection, _) = connect(peer, asker).await?;
         Ok(Self(connection))
     }
@@ -83,7 +86,7 @@ impl ReachedMember {
     /// # Errors
     ///
     /// The connection ends.
-    pub async fn find_process(self, id: NodeId) -> io::Result<Option<String>> {
+    pub(crate) async fn find_process(self, id: NodeId) -> io::Result<Option<String>> {
         match self.call(PeerRequest::FindProcess(id)).await? {
             PeerReply::Process(found_at) => Ok(found_at),
             _ => Err(io::ErrorKind::InvalidData.into()),
@@ -122,7 +125,7 @@ async fn connect(
 impl Peers {
     /// Returns where the members are dialled.
     #[must_use]
-    pub fn addresses(&self) -> &Addresses {
+    pub(crate) fn addresses(&self) -> &Addresses {
         self.dialler.addresses()
     }
 
@@ -131,7 +134,7 @@ impl Peers {
     /// # Errors
     ///
     /// The node is unreachable, or has another secret.
-    pub async fn greet(&self, peer: &PeerAddress) -> io::Result<()> {
+    pub(crate) async fn greet(&self, peer: &PeerAddress) -> io::Result<()> {
         let local = self.dialler.local();
         let hello = Handshake::new(Purpose::Forward, local, peer.id);
         dial(&peer.raft, &hello, local).await.map(drop)

@@ -7,8 +7,12 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
+use conclave_base::util::encoding;
+use conclave_core::node::{Reason, VotingMode};
 use conclave_shared::api::cause::Cause;
 use conclave_shared::memory_limit::MemoryLimit;
+use conclave_state::CLUSTER_FORMAT;
 use futures::SinkExt as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -16,10 +20,6 @@ use serde::{Deserialize, Serialize};
 use super::release::Release;
 use super::{Connection, LocalNode, USUAL_BYTES, receive_frame, split};
 use crate::network::dial::restarts::ProcessReport;
-use crate::node::{Reason, VotingMode};
-use crate::runtime::clock;
-use crate::state::CLUSTER_FORMAT;
-use crate::util::encoding;
 
 /// The last bytes of a frame with an introduction.
 const END_MARK: &[u8] = b"conclave";

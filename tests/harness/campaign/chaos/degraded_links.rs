@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 use super::liveness::MAX_PAUSE;
 use super::stage::ChaosRig;

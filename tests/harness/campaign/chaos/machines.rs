@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 use super::stage::ChaosRig;
 use crate::faults::clocks::shows;

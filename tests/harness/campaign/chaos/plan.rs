@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 use crate::faults::plan::{Class, Fault, Schedule};
 

@@ -8,7 +8,7 @@ use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use serde_json::Value;
 use tokio::task::JoinSet;
 

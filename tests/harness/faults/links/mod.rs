@@ -18,12 +18,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use conclave_test_support::Random;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::cluster::Ports;
-use conclave_random::Random;
 pub use echo::measure_round_trip;
 use link::Shares;
 use live::LiveConnections;

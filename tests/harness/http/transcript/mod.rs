@@ -26,7 +26,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tokio::process::Command;
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use serde_json::{Value, json};
 
 use super::Contest;

@@ -184,8 +184,8 @@ pub fn select_simulation(workspace: &Workspace, cargo: &mut Command) {
     let wrapper = workspace.root().join("tests/tools/xtask/seeded-tokio.sh");
     cargo
         .args(["--locked", "--workspace"])
-        .args(["--features", "conclave-server/simulation"])
-        .args(["--example", "simulation"])
+        .args(["--features", "conclave-simulation/virtual-clock"])
+        .args(["--test", "simulation"])
         // Cargo does not see the wrapper's flag. A profile setting keeps this build of tokio apart
         // from one that was made without the wrapper.
         .args(["--config", "profile.dev.package.tokio.codegen-units=8"])

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use conclave_core::metrics::SlowClient;
 use futures::{StreamExt as _, stream};
 use h2::RecvStream;
 use parking_lot::Mutex;
@@ -14,7 +15,6 @@ use tonic::Status;
 use crate::etcd::call::RequestStream;
 use crate::etcd::connection::EtcdConnection;
 use crate::etcd::error;
-use crate::metrics::SlowClient;
 use crate::serving::SMALL_BYTES;
 
 /// Shared by a call's task and its handler.

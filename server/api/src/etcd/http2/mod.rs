@@ -14,6 +14,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_core::metrics::SlowClient;
 use h2::server::SendResponse;
 use h2::{Ping, PingPong, Reason, RecvStream};
 use http::{Method, Request};
@@ -21,7 +22,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
 use super::connection::{EtcdConnection, EtcdStream, answer};
-use crate::metrics::SlowClient;
 use crate::serving::with_account;
 use authority::AnyAuthority;
 use gathered_writes::GatheredWrites;

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::{Buf as _, Bytes};
+use conclave_core::metrics::SlowClient;
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
 use http::Response;
@@ -15,7 +16,6 @@ use tonic::body::Body;
 
 use crate::etcd::connection::EtcdConnection;
 use crate::etcd::{error, grpc};
-use crate::metrics::SlowClient;
 use crate::serving::{SMALL_BYTES, TransferPace};
 
 pub(super) async fn send(

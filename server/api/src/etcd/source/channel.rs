@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use conclave_security::security::{EtcdTls, MaybeTls};
 use h2::RecvStream;
 use h2::client::SendRequest;
 use http::{HeaderMap, Request};
@@ -16,7 +17,6 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
 use crate::etcd::messages::cluster::{AuthenticateRequest, AuthenticateResponse};
-use crate::security::{EtcdTls, MaybeTls};
 
 /// A message begins with a flag for compression, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
@@ -24,13 +24,13 @@ const RESPONSE_BYTES: usize = 64 << 20;
 const WINDOW_BYTES: u32 = 4 << 20;
 
 /// A member of etcd, and how to log in to it.
-pub(crate) struct EtcdEndpoint {
-    pub(crate) host: String,
+pub struct EtcdEndpoint {
+    pub host: String,
     /// `host:port`.
-    pub(crate) address: String,
-    pub(crate) tls: Option<EtcdTls>,
+    pub address: String,
+    pub tls: Option<EtcdTls>,
     /// The user's name and password.
-    pub(crate) login: Option<(String, String)>,
+    pub login: Option<(String, String)>,
 }
 
 impl fmt::Display for EtcdEndpoint {

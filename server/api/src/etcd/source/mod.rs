@@ -13,8 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
 use conclave_shared::api::access::{ADMIN_KEYS, REVOCATION_KEYS};
 use conclave_shared::limits;
+use conclave_state::{
+    CLUSTER_FORMAT, Expiry, Key, Labels, Lease, LeaseId, LeaseKind, Record, Stamps, State,
+};
 use prost::Message as _;
 use tonic::{Code, Status};
 
@@ -22,13 +26,9 @@ use super::messages::cluster::EmptyRequest;
 use super::messages::keys::{KeyValue, RangeRequest, RangeResponse};
 use super::messages::leases::{LeaseLeasesResponse, LeaseRequest, LeaseResponse};
 use super::steps::CONTENT_TYPE;
-use crate::runtime::clock;
-use crate::state::{
-    CLUSTER_FORMAT, Expiry, Key, Labels, Lease, LeaseId, LeaseKind, Record, Stamps, State,
-};
 use members::SourceMembers;
 
-pub(crate) use channel::EtcdEndpoint;
+pub use channel::EtcdEndpoint;
 
 /// etcd limits a page only by its number of keys. That number follows the size of the last page.
 const FIRST_PAGE_KEYS: usize = 64;
@@ -44,7 +44,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 const ORIGIN: &str = "etcd";
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum EtcdReadError {
+pub enum EtcdReadError {
     #[error(
         "{0}. Use the endpoints, --cacert, --cert, --key and --user with which etcdctl reads all keys"
     )]
@@ -79,10 +79,7 @@ impl From<Status> for EtcdReadError {
 }
 
 /// Returns etcd's current state. `say` gets progress and warnings.
-pub(crate) async fn read(
-    endpoints: &[EtcdEndpoint],
-    say: fn(&str),
-) -> Result<State, EtcdReadError> {
+pub async fn read(endpoints: &[EtcdEndpoint], say: fn(&str)) -> Result<State, EtcdReadError> {
     let mut members = SourceMembers::find(endpoints, say).await?;
     let mut restarts = 0;
     let mut copy = loop {

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use conclave_base::util::shell::quoted;
+use conclave_security::security::{TOKEN_NAME_BYTES, fits_in_token, token_name};
 use conclave_shared::api::access::{Permission, TokenClaims};
+use conclave_state::Span;
 
 use crate::etcd::messages::users::{READ, READ_WRITE, RoleGrant, WRITE};
 use crate::etcd::steps;
-use crate::security::{TOKEN_NAME_BYTES, fits_in_token, token_name};
-use crate::state::Span;
-use crate::util::shell::quoted;
 
 pub(super) struct EtcdUser<'a> {
     pub(super) name: &'a [u8],

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use conclave_base::util::text::escape_controls;
 use prost::Message;
 use tonic::{Code, Status};
 
@@ -15,7 +16,6 @@ use crate::etcd::messages::cluster::{
     AuthStatusResponse, AuthenticateRequest, EmptyRequest, EmptyResponse,
 };
 use crate::etcd::messages::users::{NameRequest, NamesResponse, RoleResponse};
-use crate::util::text::escape_controls;
 
 /// This role allows everything, even if it was never created.
 const ROOT_ROLE: &[u8] = b"root";

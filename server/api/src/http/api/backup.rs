@@ -4,6 +4,9 @@
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_base::runtime;
+use conclave_core::node::read::backup::Backup;
+use conclave_core::node::{Answer, ServiceError};
 use conclave_shared::ReadLevel;
 use futures::stream;
 use http::header::{
@@ -16,9 +19,6 @@ use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::request::params::Params;
 use crate::multi::state_file;
-use crate::node::read::backup::Backup;
-use crate::node::{Answer, ServiceError};
-use crate::runtime;
 use crate::serving::Edge;
 use crate::serving::browser::cross_site;
 

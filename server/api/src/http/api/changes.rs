@@ -2,21 +2,21 @@
 
 use axum::extract::State;
 use axum::response::Response;
+use conclave_core::events::Filter;
+use conclave_core::node::read::history::{ChangeCursor, ChangeQuery};
 use conclave_shared::api::history::{ChangePage, RecordedEvent};
 use conclave_shared::limits;
+use conclave_state::{Change, ChangeSet};
 use http::{StatusCode, Uri};
 
 use super::events::{key_event, lock_event, member_event, prefixes, types};
 use super::history::wall_time;
-use crate::events::Filter;
 use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
-use crate::node::read::history::{ChangeCursor, ChangeQuery};
 use crate::serving::Edge;
-use crate::state::{Change, ChangeSet};
 
 /// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&level=`.
 pub(crate) async fn changes(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {

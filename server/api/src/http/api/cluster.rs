@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_core::node::{ChangeRequest, JoinRequest, MemberRef};
 use conclave_shared::api::cluster::{
     MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
 };
@@ -14,7 +15,6 @@ use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::{members, render};
-use crate::node::{ChangeRequest, JoinRequest, MemberRef};
 use crate::serving::Edge;
 
 /// Prefix of the routes that have a member's name in the path.

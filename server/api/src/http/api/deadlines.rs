@@ -3,10 +3,11 @@
 //! A deadline is a log time, and log time nearly stands still while no key has a deadline. So the
 //! time since a version was replaced or deleted is measured on the wall clock too.
 
+use conclave_base::runtime::clock;
+use conclave_state::{Expiry, Lifetime, Record, State};
+
 use crate::gateway::DataReader;
 use crate::http::error::Failure;
-use crate::runtime::clock;
-use crate::state::{Expiry, Lifetime, Record, State};
 
 /// The present, as the deadlines of one revision count time.
 #[derive(Debug, Clone, Copy)]

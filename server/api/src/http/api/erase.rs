@@ -3,7 +3,9 @@
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
+use conclave_core::node::{Answer, ApplyWait, WriteRequest};
 use conclave_shared::api::history::HistoryErased;
+use conclave_state::{Op, Outcome};
 use http::{HeaderMap, StatusCode, Uri};
 
 use crate::http::error::Failure;
@@ -11,9 +13,7 @@ use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::extract::WriteFrame;
 use crate::http::request::params::Params;
-use crate::node::{Answer, ApplyWait, WriteRequest};
 use crate::serving::Edge;
-use crate::state::{Op, Outcome};
 
 pub(crate) async fn erase(
     State(edge): State<Edge>,

@@ -7,10 +7,15 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::BytesMut;
+use conclave_core::events::{ChangeKind, Filter, Rendering};
+use conclave_core::node::watch::heartbeat::HEARTBEAT;
+use conclave_core::node::watch::{StatePart, WatchEvent, WatchRequest};
 use conclave_shared::api::events;
 use conclave_shared::{MemberAddress, limits};
+use conclave_state::{
+    Change, ChangeSet, ClaimChange, Expiry, Holder, Key, Lock, LockChangeKind, LockName, Record,
+};
 
-use crate::events::{ChangeKind, Filter, Rendering};
 use crate::gateway::StatusFilter;
 use crate::http::error::Failure;
 use crate::http::render::{ListDetail, envelope_ref};
@@ -18,12 +23,7 @@ use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::sse;
 use crate::http::waiting::WaitPolicy;
-use crate::node::watch::heartbeat::HEARTBEAT;
-use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::serving::Edge;
-use crate::state::{
-    Change, ChangeSet, ClaimChange, Expiry, Holder, Key, Lock, LockChangeKind, LockName, Record,
-};
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;

@@ -1,7 +1,11 @@
 //! Earlier versions of a key: listing them, and selecting one.
 
 use axum::response::Response;
+use conclave_base::runtime::clock;
+use conclave_base::util::units;
+use conclave_core::node::read::history::HistoryPoint;
 use conclave_shared::{KeyHistory, KeyVersion, limits};
+use conclave_state::Key;
 use http::StatusCode;
 use jiff::Timestamp;
 
@@ -10,11 +14,7 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::node::read::history::HistoryPoint;
-use crate::runtime::clock;
 use crate::serving::Edge;
-use crate::state::Key;
-use crate::util::units;
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
 pub(super) async fn history(

@@ -4,8 +4,10 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use conclave_core::node::{Answer, ReadOptions, ServiceError};
 use conclave_shared::api::lease::{GrantLease, LeaseGrant, LeaseInfo, LeaseList, LeaseRevoked};
 use conclave_shared::{ErrorCode, ReadLevel, limits};
+use conclave_state::{Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 use http::{StatusCode, Uri};
 
 use crate::gateway::{Need, ReadNeed};
@@ -14,9 +16,7 @@ use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path};
-use crate::node::{Answer, ReadOptions, ServiceError};
 use crate::serving::Edge;
-use crate::state::{self, Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
 const LEASES: &str = "/api/leases/";
 /// Keys that a listing shows of each lease.
@@ -168,7 +168,7 @@ fn id_in(path: &str) -> Result<LeaseId, Failure> {
 }
 
 fn info(
-    state: &state::State,
+    state: &conclave_state::State,
     (id, lease): (LeaseId, &Lease),
     caller: &Edge,
     most_keys: usize,

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use conclave_core::node::ServiceError;
+use conclave_core::node::locks::{ClaimState, Hold, HoldError};
 use conclave_shared::ErrorCode;
 use conclave_shared::api::lock::{HoldGranted, HoldLost, HoldPing, HoldQueued};
+use conclave_state::{HolderInfo, Key, LockLimit, LockName, Outcome};
 use futures::stream;
 use http::request::Parts;
 use tokio::sync::{mpsc, oneshot};
@@ -18,11 +21,8 @@ use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
 use crate::http::{render, sse};
-use crate::node::ServiceError;
-use crate::node::locks::{ClaimState, Hold, HoldError};
 use crate::serving::browser::cross_site;
 use crate::serving::{ConnectionFlags, Edge};
-use crate::state::{HolderInfo, Key, LockLimit, LockName, Outcome};
 
 /// How long bytes to the holder of a lock may stay unacknowledged.
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -96,7 +96,7 @@ async fn open(
     };
     let state = connection.send_first_event();
     // A body is not polled while its client does not read, so a task keeps the session.
-    crate::runtime::detach(connection.run(interruption(edge, draining), state));
+    conclave_base::runtime::detach(connection.run(interruption(edge, draining), state));
     Ok(sse::response(stream::poll_fn(move |cx| {
         queue.poll_recv(cx)
     })))
@@ -164,7 +164,7 @@ impl HoldConnection {
 
     fn send_ping(&self) {
         if self.events.capacity() == QUEUED_EVENTS {
-            let now_ms = crate::runtime::clock::wall_ms();
+            let now_ms = conclave_base::runtime::clock::wall_ms();
             self.send(frame("ping", &HoldPing { now_ms }));
         }
     }

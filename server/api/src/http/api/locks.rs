@@ -5,10 +5,15 @@ use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_core::node::locks::ClaimRequest;
+use conclave_core::node::{Answer, WriteRequest};
 use conclave_shared::api::lock::DEFAULT_TTL_MS;
 use conclave_shared::{
     AcquireLock, LockGrant, LockHolder, LockInfo, LockList, LockReleased, LockWaiter, RenewLock,
     limits,
+};
+use conclave_state::{
+    Guard, Holder, Lock, LockLimit, LockName, Op, Outcome, Rejection, Release, SessionId,
 };
 use http::header::ACCEPT;
 use http::request::Parts;
@@ -22,13 +27,8 @@ use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path, number};
 use crate::http::waiting;
-use crate::node::locks::ClaimRequest;
-use crate::node::{Answer, WriteRequest};
 use crate::serving::Edge;
 use crate::serving::browser::origin::is_from_a_browser;
-use crate::state::{
-    self, Guard, Holder, Lock, LockLimit, LockName, Op, Outcome, Rejection, Release, SessionId,
-};
 
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
@@ -129,7 +129,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     edge.budget().page_turn().await?.render(render).await
 }
 
-fn page(state: &state::State, prefix: &str, start: &str, limit: usize) -> LockList {
+fn page(state: &conclave_state::State, prefix: &str, start: &str, limit: usize) -> LockList {
     let mut list = LockList {
         revision: state.revision(),
         locks: Vec::new(),
@@ -159,7 +159,7 @@ fn info(name: &LockName, lock: &Lock, now_ms: u64) -> LockInfo {
         limit: Some(claim.limit.get().into()),
         held_ms: Some(now_ms.saturating_sub(claim.since_ms)),
     };
-    let waiter = |(at, claim): (usize, &state::Claim)| LockWaiter {
+    let waiter = |(at, claim): (usize, &conclave_state::Claim)| LockWaiter {
         owner: claim.owner.to_string(),
         session: claim.session.to_string(),
         node: claim.node.to_string(),
@@ -431,9 +431,9 @@ mod tests {
 
     #[test]
     fn a_page_is_bounded_in_claims() {
-        let mut state = state::State::restore(0, 0, 0);
+        let mut state = conclave_state::State::restore(0, 0, 0);
         for number in 0..12 {
-            let claim = |index: u64| state::Claim {
+            let claim = |index: u64| conclave_state::Claim {
                 session: SessionId(number * 1_000 + index),
                 owner: "owner".into(),
                 node: "node".into(),

@@ -2,6 +2,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_security::login::{LoginError, LoginProof};
 use conclave_shared::api::login::LoginRequest;
 use http::StatusCode;
 use http::request::Parts;
@@ -12,7 +13,6 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::params::Params;
-use crate::login::{LoginError, LoginProof};
 use crate::serving::Edge;
 
 /// `GET /api/login`.

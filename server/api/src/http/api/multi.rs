@@ -6,6 +6,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use conclave_base::runtime::clock;
 use conclave_shared::api::multi::{
     MultiDeleted, MultiKey, MultiPeer, MultiStatus, MultiValue, MultiWritten,
 };
@@ -21,7 +22,6 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
 use crate::http::{multi, render};
 use crate::multi::{Content, PeerContact, Sibling, context, distinct};
-use crate::runtime::clock;
 use crate::serving::Edge;
 
 /// Prefix of the routes that have their key in the path.

@@ -2,8 +2,10 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_core::node::Answer;
 use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::api::quotas::{QuotaChanged, QuotaList, SetQuota};
+use conclave_state::{Op, Outcome};
 use http::request::Parts;
 use http::{StatusCode, Uri};
 
@@ -13,9 +15,7 @@ use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, bounded, decode_path};
-use crate::node::Answer;
 use crate::serving::Edge;
-use crate::state::{Op, Outcome};
 
 const QUOTAS: &str = "/api/quotas/";
 

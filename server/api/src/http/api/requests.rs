@@ -2,17 +2,17 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_core::node::ServiceError;
+use conclave_security::security::TOKEN_NAME_BYTES;
 use conclave_shared::{FirstOutcome, RequestOutcome, RequestStatus};
+use conclave_state::{RequestId, SettledRequest, StoredOutcome};
 use http::StatusCode;
 
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
-use crate::node::ServiceError;
-use crate::security::TOKEN_NAME_BYTES;
 use crate::serving::Edge;
-use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
 

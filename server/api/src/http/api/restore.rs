@@ -1,18 +1,18 @@
 //! `?restore=<rev>`: writes an earlier version of a key again, with its deadline or its lease.
 
 use axum::response::Response;
+use conclave_core::node::read::history::HistoryPoint;
+use conclave_core::node::{Answer, ReadOptions};
 use conclave_shared::{ErrorCode, ReadLevel};
+use conclave_state::{
+    Change, Key, Lifetime, Put, Record, Rejection, RequestId, State, StoredOutcome,
+};
 
 use super::deadlines::{DeadlineClock, has_ttl};
 use crate::gateway::{DataReader, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::render;
-use crate::node::read::history::HistoryPoint;
-use crate::node::{Answer, ReadOptions};
 use crate::serving::Edge;
-use crate::state::{
-    Change, Key, Lifetime, Put, Record, Rejection, RequestId, State, StoredOutcome,
-};
 
 /// Passes the version of `revision` to `write`, which sends it under the request id `id`.
 pub(super) async fn restore<F: Future<Output = Result<Response, Failure>>>(

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use conclave_shared::KeyPage;
+use conclave_state::{Key, KeySource, Record};
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::http::render::{ListDetail, envelope_ref};
-use crate::state::{Key, KeySource, Record};
 
 /// Maximum number of names that one request compares.
 const SCANNED_NAMES: u64 = 100_000;
@@ -131,9 +131,10 @@ fn lower_case(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::State;
+
     use super::*;
     use crate::http::render::tests::record;
-    use crate::state::State;
 
     #[test]
     fn a_text_is_found_in_any_case_and_is_no_pattern() {

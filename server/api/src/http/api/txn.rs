@@ -5,8 +5,14 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use conclave_base::runtime;
+use conclave_core::node::{Answer, AnswerMeta};
 use conclave_shared::api::txn::{self, Operation, OperationResult, TransactionResult};
 use conclave_shared::limits;
+use conclave_state::{
+    Key, KeyCondition, Op, Outcome, Put, Rejection, Span, TxnCommand, TxnCondition, TxnOp,
+    TxnResult, changed_twice,
+};
 use http::StatusCode;
 use http::request::Parts;
 
@@ -18,13 +24,7 @@ use crate::http::render::{BINARY, PLAIN};
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
-use crate::node::{Answer, AnswerMeta};
-use crate::runtime;
 use crate::serving::Edge;
-use crate::state::{
-    Key, KeyCondition, Op, Outcome, Put, Rejection, Span, TxnCommand, TxnCondition, TxnOp,
-    TxnResult, changed_twice,
-};
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
 /// results would delay that thread's other connections.
@@ -323,7 +323,7 @@ fn targets(ops: &[TxnOp]) -> Vec<TxnTarget> {
 
 fn show(target: &TxnTarget, result: &TxnResult, meta: &AnswerMeta) -> OperationResult {
     let name = &target.name;
-    let envelope = |record: &std::sync::Arc<crate::state::Record>| {
+    let envelope = |record: &std::sync::Arc<conclave_state::Record>| {
         render::envelope(name, record, meta.log_time_ms)
     };
     match result {

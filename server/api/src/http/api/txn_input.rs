@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 
 use conclave_shared::api::txn::{Condition, Operation};
 use conclave_shared::limits;
+use conclave_state::Key;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
     DeserializeSeed, IgnoredAny, IntoDeserializer as _, MapAccess, SeqAccess, Visitor,
@@ -15,7 +16,6 @@ use smol_str::SmolStr;
 
 use crate::http::error::Failure;
 use crate::http::request::extract;
-use crate::state::Key;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -13,6 +13,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_state::{Key, Op, Outcome, Put};
 use http::request::Parts;
 use http::{StatusCode, Uri};
 
@@ -23,7 +24,6 @@ use crate::http::request::params::{Params, decode_path};
 use crate::http::request::{body, conditions, form};
 use crate::http::{headers, render};
 use crate::serving::Edge;
-use crate::state::{Key, Op, Outcome, Put};
 
 /// Returns the key that a path names.
 fn key(uri: &Uri) -> Result<Key, Failure> {

@@ -1,7 +1,7 @@
 //! The compatibility APIs of raftdb and keyval, consens, Tansu and `YzmaDB`.
 //!
 //! These handlers only translate requests and responses. They must contain no logic about
-//! leadership, read levels, time or storage (invariant 8 in `docs/architecture.md`).
+//! leadership, read levels, time or storage (invariant 8).
 
 pub(super) mod consens;
 pub(super) mod raftdb;

@@ -16,8 +16,10 @@ use std::net::IpAddr;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
+use conclave_core::node::{AnswerMeta, JoinRequest};
 use conclave_shared::api::compat::{RaftdbJoin, RaftdbWritten};
 use conclave_shared::{ErrorCode, limits};
+use conclave_state::{Key, Op, Outcome, Put, Rejection};
 use http::StatusCode;
 use http::request::Parts;
 use serde_json::{Map, Value};
@@ -29,9 +31,7 @@ use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
 use crate::http::{headers, members};
-use crate::node::{AnswerMeta, JoinRequest};
 use crate::serving::Edge;
-use crate::state::{Key, Op, Outcome, Put, Rejection};
 
 /// Prefix of the routes that have their key in the path.
 const KEY: &str = "/key/";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use conclave_core::metrics::Route::{Cluster, Consens, Other, Raftdb};
 use conclave_shared::ErrorScope::{Compat, Key, Members, Multi, Read, Write};
 use conclave_shared::api::{cluster, compat};
 use serde_json::Value;
@@ -9,7 +10,6 @@ use serde_json::Value;
 use super::{consens, raftdb, tansu, yzma};
 use crate::http::render;
 use crate::http::routing::{Media, Needs, RouteRow, delete, get, json, parameters as p, post, put};
-use crate::metrics::Route::{Cluster, Consens, Other, Raftdb};
 
 const PAIRS: Media = json::<BTreeMap<String, String>>();
 

@@ -16,22 +16,22 @@ use std::borrow::Cow;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::BytesMut;
+use conclave_core::events::{ChangeKind, Filter, Rendering};
+use conclave_core::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use conclave_shared::NodeStatus;
 use conclave_shared::api::compat::{
     TansuConnection, TansuConsensus, TansuDeleted, TansuInfo, TansuLeader, TansuSet, TansuVersion,
 };
+use conclave_state::{Change, ChangeSet, Key, Record, Span};
 use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
-use crate::events::{ChangeKind, Filter, Rendering};
 use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
 use crate::http::{json_text, render, sse};
-use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use crate::serving::Edge;
-use crate::state::{Change, ChangeSet, Key, Record, Span};
 
 /// `GET /api/info`.
 pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {

@@ -10,8 +10,10 @@
 
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
+use conclave_core::node::JoinOutcome;
 use conclave_shared::ErrorCode;
 use conclave_shared::api::compat::{YzmaJoin, YzmaResponse};
+use conclave_state::shared;
 use http::{StatusCode, Uri};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -22,9 +24,7 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form, json};
 use crate::http::{json_text, members, multi, render};
 use crate::multi::{Content, context, distinct};
-use crate::node::JoinOutcome;
 use crate::serving::Edge;
-use crate::state::shared;
 
 /// Maximum number of peers in one request.
 const PEERS: usize = 64;

@@ -9,11 +9,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use hyper::rt;
 use parking_lot::Mutex;
 use tokio::time::Sleep;
-
-use crate::runtime::clock;
 
 /// hyper's timer for one connection. It wakes only one task, so the whole connection must run in
 /// that task.

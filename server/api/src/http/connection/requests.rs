@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::response::IntoResponse as _;
+use conclave_base::runtime::clock;
+use conclave_core::metrics::{RequestedWait, Route};
+use conclave_security::security::{MaybeTls, starts_with_tls};
 use http::{Request, Response};
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::Either;
@@ -26,9 +29,6 @@ use crate::http::access::{SecuredClient, public_refusal};
 use crate::http::error::Failure;
 use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
-use crate::metrics::{RequestedWait, Route};
-use crate::runtime::clock;
-use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{ClientStream, ConnectionFlags, DefaultLabel, Edge, is_due};
 
 /// Time that a running request gets to finish after its token has expired or was revoked.

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use conclave_base::runtime;
+use conclave_core::metrics::SlowClient;
 use conclave_shared::{ErrorCode, limits};
 use http::HeaderMap;
 use http_body::Body as _;
@@ -13,8 +15,6 @@ use tokio::sync::Semaphore;
 
 use super::{content_encoding, json};
 use crate::http::error::Failure;
-use crate::metrics::SlowClient;
-use crate::runtime;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 
 /// Limits concurrent decompression. A small body can expand to megabytes.

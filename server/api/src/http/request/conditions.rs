@@ -2,14 +2,14 @@
 //! Consul's parameters.
 
 use bytes::Bytes;
+use conclave_core::node::RevisionList;
 use conclave_shared::etag::revision;
+use conclave_state::KeyCondition;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName};
 
 use super::params::Params;
 use crate::http::error::Failure;
-use crate::node::RevisionList;
-use crate::state::KeyCondition;
 
 /// Maximum number of entity tags in one header of a write.
 const TAGS: usize = 64;

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use conclave_base::util::units;
+use conclave_core::node::{ApplyWait, ReadOptions, Routing, WriteRequest};
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{
+    ContentType, Guard, InvalidKey, Key, LeaseId, Lifetime, LockName, Op, RequestId, TextKey,
+};
 use http::{HeaderMap, HeaderName};
 
 use super::params::{Params, decode_path, number};
 use crate::http::error::Failure;
 use crate::http::headers;
-use crate::node::{ApplyWait, ReadOptions, Routing, WriteRequest};
-use crate::state::{
-    self, ContentType, Guard, InvalidKey, Key, LeaseId, Lifetime, LockName, Op, RequestId, TextKey,
-};
-use crate::util::units;
 
 /// Returns the key of a request: the rest of its path after `prefix`, or `?key=`, but not both.
 ///
@@ -225,7 +225,7 @@ pub(crate) fn ttl(headers: &HeaderMap, params: &mut Params<'_>) -> Result<Option
 /// Parses a key's TTL: a duration, or a number of seconds.
 pub(crate) fn lifetime(text: &str) -> Result<u64, Failure> {
     let ttl = units::duration_or_seconds(text).ok_or_else(|| not_a_duration("ttl", text))?;
-    checked_ttl(crate::runtime::clock::millis(ttl))
+    checked_ttl(conclave_base::runtime::clock::millis(ttl))
 }
 
 /// Checks that a key's TTL is within the allowed range.
@@ -265,7 +265,7 @@ pub(crate) fn to_content_type(text: &str) -> Result<ContentType, Failure> {
     let most = limits::CONTENT_TYPE_BYTES;
     let is_visible = text.bytes().all(|b| (32..127).contains(&b));
     if is_visible && (1..=most).contains(&text.len()) {
-        return Ok(state::shared(text));
+        return Ok(conclave_state::shared(text));
     }
     Err(Failure::invalid(format!(
         "the content type must be 1 to {most} printable ASCII characters"
@@ -347,7 +347,9 @@ impl WriteFrame {
         }
         let routing = routing(params)?;
         Ok(Self {
-            read_at: request_id.is_some().then(crate::runtime::clock::now),
+            read_at: request_id
+                .is_some()
+                .then(conclave_base::runtime::clock::now),
             request_id,
             client: client.map(|label| (*label).into()),
             guard,

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 use conclave_shared::limits;
+use conclave_state::ContentType;
 use http::HeaderMap;
 use http::header::{CONTENT_RANGE, CONTENT_TYPE};
 use percent_encoding::percent_decode;
@@ -16,7 +17,6 @@ use super::multipart::{self, FormField};
 use super::params::Params;
 use crate::http::error::Failure;
 use crate::http::render::{BINARY, PLAIN};
-use crate::state::{self, ContentType};
 
 /// Form fields that are treated as the query parameter of the same name.
 const FIELDS: [&str; 5] = ["cas", "prevExist", "prevIndex", "prevValue", "ttl"];
@@ -168,9 +168,9 @@ fn has_type(content_type: &str, media_type: &str) -> bool {
 
 fn guess(body: &[u8]) -> ContentType {
     if std::str::from_utf8(body).is_ok() {
-        state::shared(PLAIN)
+        conclave_state::shared(PLAIN)
     } else {
-        state::shared(BINARY)
+        conclave_state::shared(BINARY)
     }
 }
 

@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 use std::io::Write as _;
 
+use conclave_base::util::text::escape_controls;
 use conclave_shared::{limits, text};
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::http::error::Failure;
-use crate::util::text::escape_controls;
 
 /// Number of bytes of an invalid body quoted in the error.
 const SHOWN_BYTES: usize = 32;

@@ -322,7 +322,7 @@ fn described(parameter: &Parameter) -> Value {
 
 /// Groups the routes below `/api` by their second segment.
 fn tag(row: &RouteRow) -> &'static str {
-    use crate::metrics::Route::{Dashboard, Probes};
+    use conclave_core::metrics::Route::{Dashboard, Probes};
     match (row.path.strip_prefix("/api/"), row.class) {
         (Some(rest), _) => rest.split('/').next().unwrap_or(rest),
         (None, Probes | Dashboard) => "node",

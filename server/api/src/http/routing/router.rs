@@ -10,6 +10,7 @@ use std::future::ready;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
+use conclave_core::metrics::Route;
 use conclave_shared::ErrorCode;
 use futures::{FutureExt as _, TryFutureExt as _};
 use http::header::{ALLOW, CONTENT_LENGTH};
@@ -21,7 +22,6 @@ use super::typos;
 use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::request::params::decode_path;
-use crate::metrics::Route;
 use crate::serving::Edge;
 
 /// The route of the consens API. It matches every path whose first segment is not reserved.

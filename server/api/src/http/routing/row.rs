@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
+use conclave_core::metrics::Route;
 use conclave_shared::ErrorScope;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -12,7 +13,6 @@ use http::Method;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::parameters::Parameter;
-use crate::metrics::Route;
 use crate::serving::Edge;
 
 pub(crate) type ResponseFuture = BoxFuture<'static, Result<Response, Infallible>>;

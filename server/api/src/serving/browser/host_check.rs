@@ -25,11 +25,7 @@ pub struct HostCheck {
 
 impl HostCheck {
     /// Refuses a browser request whose `Host` header has a name that is not allowed.
-    pub(crate) fn check(
-        &self,
-        gateway: &Gateway,
-        headers: &HeaderMap,
-    ) -> Result<(), RequestRefusal> {
+    pub fn check(&self, gateway: &Gateway, headers: &HeaderMap) -> Result<(), RequestRefusal> {
         if !origin::is_from_a_browser(headers) || only_resembles_a_browser(headers) {
             return Ok(());
         }

@@ -6,6 +6,6 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(crate) use unix::watch;
+pub use unix::watch;
 #[cfg(windows)]
-pub(crate) use windows::watch;
+pub use windows::watch;

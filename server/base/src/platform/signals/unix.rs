@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 /// # Errors
 ///
 /// A signal handler cannot be installed.
-pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
+pub fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut quit = signal(SignalKind::quit())?;

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Cancels `stop` on Ctrl-C, Ctrl-Break, a closed console or a shutdown. After the last two, Windows
 /// ends the process within about 5 s.
-pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
+pub fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
     let (mut interrupt, mut break_key) = (ctrl_c()?, ctrl_break()?);
     let (mut close, mut shutdown) = (ctrl_close()?, ctrl_shutdown()?);
     Ok(tokio::spawn(async move {

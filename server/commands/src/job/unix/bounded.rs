@@ -13,14 +13,14 @@ use conclave_client::uptime;
 use tokio::time::timeout;
 
 use super::channel::{JobChannel, JobDeadline, ReaperOrder, ReaperReport};
-use crate::cli::client::tool::ToolError;
+use crate::tool::ToolError;
 
 /// Longest wait for killed processes. One that hangs in the kernel runs no code of its own.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs a [`command`](super::command), and then kills what it has left. Returns its exit code, or
 /// `None` if it was killed at `limit`. Dropping the future kills all its processes.
-pub(in crate::cli) async fn run_bounded(
+pub(crate) async fn run_bounded(
     command: Command,
     limit: Duration,
 ) -> Result<Option<u8>, ToolError> {

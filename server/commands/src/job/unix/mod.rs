@@ -11,28 +11,26 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
+use conclave_base::platform;
+use conclave_base::platform::terminal::has_terminal;
 use futures::FutureExt as _;
 use rustix::process::{self, Pid, Signal, WaitOptions};
 
 use self::channel::{JobChannel, JobDeadline, ReaperOrder, ReaperReport, SignalScope};
 use self::tree::Descendants;
 use super::KILL_MARGIN;
-use crate::cli::client::child::{
-    self, CHECK_INTERVAL, Signals, code_of, exit_code, is_of_keyboard,
-};
-use crate::cli::client::supervise::Supervised;
-use crate::cli::client::tool::ToolError;
-use crate::cli::client::{block_on, say};
-use crate::platform;
-use crate::platform::terminal::has_terminal;
+use crate::child::{self, CHECK_INTERVAL, Signals, code_of, exit_code, is_of_keyboard};
+use crate::supervise::Supervised;
+use crate::tool::ToolError;
+use crate::{block_on, say};
 
-pub(in crate::cli) use bounded::run_bounded;
+pub(crate) use bounded::run_bounded;
 
 /// The first argument of a reaper. The command follows.
 const REAP: &str = "--reap";
 
 /// Runs one of the processes that client commands start, if the first argument names one.
-pub(in crate::cli) fn run_helper(arguments: &[OsString]) -> Option<ExitCode> {
+pub fn run_helper(arguments: &[OsString]) -> Option<ExitCode> {
     match arguments.get(1)?.to_str()? {
         child::BECOME | child::BECOME_JOB => Some(child::become_command(&arguments[1..])),
         REAP => Some(block_on(reaper::run(&arguments[2..]))),
@@ -41,7 +39,7 @@ pub(in crate::cli) fn run_helper(arguments: &[OsString]) -> Option<ExitCode> {
 }
 
 /// Returns the command for [`CommandJob::start`], which runs `words` without a shell.
-pub(in crate::cli) fn command(words: &[OsString]) -> Result<Command, ToolError> {
+pub(crate) fn command(words: &[OsString]) -> Result<Command, ToolError> {
     let mut command = Command::new(platform::own_program().map_err(ToolError::system)?);
     command
         .arg0(&*reaper::NAME.to_string_lossy())
@@ -51,11 +49,11 @@ pub(in crate::cli) fn command(words: &[OsString]) -> Result<Command, ToolError> 
 }
 
 /// Returns true for the signals that commonly ask a server to reload, and not to end.
-pub(in crate::cli) fn is_reload(signal: Signal) -> bool {
+pub(crate) fn is_reload(signal: Signal) -> bool {
     matches!(signal, Signal::HUP | Signal::USR1 | Signal::USR2)
 }
 
-pub(in crate::cli) struct CommandJob {
+pub(crate) struct CommandJob {
     reaper: Pid,
     reaper_code: Option<u8>,
     channel: JobChannel,
@@ -73,7 +71,7 @@ pub(in crate::cli) struct CommandJob {
 }
 
 impl CommandJob {
-    pub(in crate::cli) fn start(
+    pub(crate) fn start(
         mut command: Command,
         kill_after: Duration,
         signals_command_only: bool,
@@ -98,7 +96,7 @@ impl CommandJob {
     }
 
     /// Waits for the job's end. Returns the exit code, or `None` if `held` was about to end.
-    pub(in crate::cli) async fn run(
+    pub(crate) async fn run(
         &mut self,
         held: &impl Supervised,
         signals: &mut Signals,
@@ -135,7 +133,7 @@ impl CommandJob {
 
     /// Lets the processes go that a normal end has left, or stops them if the release has found the
     /// lock or lease lost.
-    pub(in crate::cli) async fn dismiss(mut self, is_lost: bool) {
+    pub(crate) async fn dismiss(mut self, is_lost: bool) {
         if is_lost {
             self.channel
                 .send(&ReaperOrder::Stop(KILL_MARGIN.min(self.kill_after / 2)));

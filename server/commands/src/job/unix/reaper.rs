@@ -7,15 +7,15 @@ use std::collections::VecDeque;
 use std::ffi::{CStr, OsString};
 use std::time::Duration;
 
+use conclave_base::platform;
 use conclave_client::uptime;
 use rustix::process::{self, Signal};
 
 use super::channel::{JobChannel, JobDeadline, ReaperOrder, ReaperReport, SignalScope};
 use super::tree::Descendants;
-use crate::cli::client::child::{self, BECOME_JOB, ChildProcess, Signals};
-use crate::cli::client::tool::ToolError;
-use crate::cli::client::{CommandResult, say};
-use crate::platform;
+use crate::child::{self, BECOME_JOB, ChildProcess, Signals};
+use crate::tool::ToolError;
+use crate::{CommandResult, say};
 
 pub(super) const NAME: &CStr = c"job-reaper";
 
@@ -34,7 +34,7 @@ struct Reaper {
 }
 
 /// Runs `words`, and returns when the wrapper lets the job go, or when all its processes have ended.
-pub(in crate::cli::client) async fn run(words: &[OsString]) -> CommandResult {
+pub(crate) async fn run(words: &[OsString]) -> CommandResult {
     platform::processes::set_process_name(NAME);
     platform::processes::adopt_orphans();
     let (mut channel, input) = JobChannel::of_reaper().map_err(ToolError::system)?;

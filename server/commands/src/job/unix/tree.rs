@@ -2,10 +2,9 @@
 
 use std::collections::HashMap;
 
+use conclave_base::platform::processes::{ProcessEntry, list_processes, tracks_children};
 use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
-
-use crate::platform::processes::{ProcessEntry, list_processes, tracks_children};
 
 /// Limit of the searches for processes to pause. Those of another user cannot be paused.
 const PAUSE_ROUNDS: usize = 8;

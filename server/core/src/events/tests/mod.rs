@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
+use conclave_state::{Change, Expiry, Key, Labels, LockLimit, LockName, Record, Stamps};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::runtime::clock;
-use crate::state::{Change, Expiry, Key, Labels, LockLimit, LockName, Record, Stamps};
 
 fn record(bytes: usize) -> Arc<Record> {
     let stamps = Stamps {
@@ -369,11 +369,11 @@ fn a_form_is_made_once() {
 
 #[test]
 fn filters_select_by_kind_and_name() {
-    let lock = Change::Lock(crate::state::ClaimChange {
+    let lock = Change::Lock(conclave_state::ClaimChange {
         limit: LockLimit::ONE,
         lock: LockName::try_from("a/l").unwrap(),
-        kind: crate::state::LockChangeKind::Granted,
-        session: crate::state::SessionId(1),
+        kind: conclave_state::LockChangeKind::Granted,
+        session: conclave_state::SessionId(1),
         owner: "o".into(),
         node: "n".into(),
         token: Some(1),

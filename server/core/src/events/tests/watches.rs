@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_random::Random;
+use conclave_state::Span;
+use conclave_test_support::Random;
 
 use super::*;
-use crate::state::Span;
 
 fn name(random: &mut Random) -> String {
     (0..=random.below(4))

@@ -15,12 +15,12 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use conclave_state::ChangeSet;
 use parking_lot::RwLock;
 
 use super::HistoryInner;
 use super::page::{self, PageRecord};
 use super::store::Store;
-use crate::state::ChangeSet;
 pub(super) use posting::{Posting, PostingQuery, read_changes};
 pub(super) use run::RunCoverage;
 use run::{OpenRun, PostingVisitor, StoredRun};

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use conclave_state::{Change, ChangeSet};
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -10,7 +11,6 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::events::{ChangeKind, ChangeLocation, NameRange};
 use crate::history::page::damaged;
 use crate::history::segments::{SegmentOffset, Segments};
-use crate::state::{Change, ChangeSet};
 
 /// A change this near to the start of its set is read together with that start.
 const NEAR_BYTES: usize = 4 << 10;

@@ -8,14 +8,14 @@
 use std::io;
 use std::ops::Range;
 
+use conclave_base::util::encoding;
+use conclave_state::{ChangeSet, Key};
 use serde::{Deserialize, Serialize};
 
 use super::posting::{self, Posting, PostingQuery};
 use crate::events::NameRange;
 use crate::history::page::{PageRecord, damaged};
 use crate::history::segments::{SegmentOffset, Segments};
-use crate::state::{ChangeSet, Key};
-use crate::util::encoding;
 
 /// A run is stored when it has reached one of these sizes.
 const RUN_POSTINGS: usize = if cfg!(test) { 200 } else { 8_192 };

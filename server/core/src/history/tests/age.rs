@@ -1,7 +1,8 @@
 //! Trimming by age, without further writes.
 
+use conclave_base::runtime::{self, clock};
+
 use super::*;
-use crate::runtime::{self, clock};
 
 #[tokio::test]
 async fn an_idle_history_is_trimmed_and_still_resolves_later_times() {

@@ -3,8 +3,9 @@
 use super::{ALL, HistoryDir, HistoryModel, OWNER, Random, assert_answers};
 use crate::events::{ChangeKind, Events};
 use crate::history::page;
+use crate::history::query::Version;
 use crate::history::trim::TrimBacklog;
-use crate::history::{History, HistoryError, Version};
+use crate::history::{History, HistoryError};
 
 #[test]
 fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
@@ -94,5 +95,5 @@ async fn a_reader_does_not_wait_for_the_pause_of_a_quiet_history() {
         }
     };
     let limit = PAUSES * crate::history::QUIET_GATHER;
-    crate::runtime::timeout(limit, reads).await.unwrap();
+    conclave_base::runtime::timeout(limit, reads).await.unwrap();
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use conclave_random::rounds;
+use conclave_test_support::rounds;
 
 use super::{ALL, HistoryDir, HistoryModel, OWNER, Random, assert_answers, taken};
 use crate::events::Archive;

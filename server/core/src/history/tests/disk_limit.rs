@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use conclave_base::runtime;
+use conclave_base::util::disk_room::DiskRoom;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::history::{DiskRoom, page};
-use crate::runtime;
+use crate::history::page;
 
 const REVISIONS: u64 = 200;
 /// Segments of 2 MiB.

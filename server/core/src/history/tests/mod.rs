@@ -15,14 +15,15 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_state::ChangeSet;
+use conclave_test_support::Random;
 use tempfile::TempDir;
 
-use super::{History, HistoryError, Limits, Version};
+use super::query::Version;
+use super::{History, HistoryError, Limits};
 use crate::events::{
     Archive, ChangeKind, ChangeSearch, EventBatch, Events, Filter, MissingChanges,
 };
-use crate::state::ChangeSet;
-use conclave_random::Random;
 use world::HistoryModel;
 
 const OWNER: &str = "cluster";

@@ -1,10 +1,10 @@
 //! The history follows the log: its syncs come after the log's, and it is cut at the log's end.
 
+use conclave_base::runtime;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 use crate::history::page;
-use crate::runtime;
 
 #[test]
 fn revisions_that_the_log_has_lost_may_come_again_with_other_changes() {

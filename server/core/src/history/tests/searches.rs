@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::io::{Seek as _, SeekFrom, Write as _};
 use std::sync::Arc;
 
+use conclave_state::listing::{self, Listing};
+use conclave_state::{Allowance, Change, RangeDetail, RangeQuery, SortField, Span, State};
+
 use super::*;
 use crate::events::{FetchReplaced, ReplacedQuery};
 use crate::history::{ChangeCursor, ChangeQuery, page};
-use crate::state::listing::{self, Listing};
-use crate::state::{Allowance, Change, RangeDetail, RangeQuery, SortField, Span, State};
 
 const PREFIXES: [&str; 7] = ["", "a", "b/", "b/1", "b/17/", "l", "z"];
 

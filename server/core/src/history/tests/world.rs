@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use conclave_random::Random;
 use conclave_shared::MemberAddress;
-
-use crate::events::{ChangeKind, RingEntry};
-use crate::history::Version;
-use crate::state::{
+use conclave_state::{
     Change, ChangeSet, ClaimChange, Expiry, Key, Labels, LockChangeKind, LockLimit, LockName,
     Record, Stamps,
 };
+use conclave_test_support::Random;
+
+use crate::events::{ChangeKind, RingEntry};
+use crate::history::query::Version;
 
 /// Every change that a state machine would have produced, from the first revision.
 #[derive(Default)]
@@ -169,7 +169,7 @@ fn lock() -> Change {
         limit: LockLimit::ONE,
         lock: LockName::try_from("l").unwrap(),
         kind: LockChangeKind::Granted,
-        session: crate::state::SessionId(7),
+        session: conclave_state::SessionId(7),
         owner: "o".into(),
         node: "node0".into(),
         token: Some(9),

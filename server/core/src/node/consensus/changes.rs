@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, Precondition};
 
@@ -12,7 +13,6 @@ use super::submit::propose_error;
 use super::{Consensus, Facts, MembershipVersion, ProposeError};
 use crate::raft::timeouts::MEMBERSHIP_COMMIT;
 use crate::raft::{LogId, Member, NodeId};
-use crate::runtime;
 
 /// Longest wait for a committed change to appear in this node's `Facts`.
 const SHOWN_WAIT: Duration = Duration::from_secs(1);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::majority;
 use openraft::RaftMetrics;
 use openraft::errors::RaftError;
@@ -19,7 +20,6 @@ use parking_lot::Mutex;
 use super::Consensus;
 use super::own_term::committed_in_term;
 use crate::raft::{NodeId, TypeConfig, Vote};
-use crate::runtime::{self, clock};
 
 /// Most time that a round allows for a voter's sync. After a hung disk has recovered, the duration
 /// of its last sync says nothing about the voters.

@@ -50,12 +50,12 @@ impl Facts {
     /// Finds a member by name. During a replacement two members share the name; returns the older
     /// one.
     #[must_use]
-    pub fn member_named(&self, name: &str) -> Option<(NodeId, &Member)> {
+    pub(crate) fn member_named(&self, name: &str) -> Option<(NodeId, &Member)> {
         self.members_named(name).next()
     }
 
     /// Returns all members with a name, the oldest first.
-    pub fn members_named(&self, name: &str) -> impl Iterator<Item = (NodeId, &Member)> {
+    pub(crate) fn members_named(&self, name: &str) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members
             .iter()
             .filter(move |(_, member)| member.name == name)
@@ -63,7 +63,7 @@ impl Facts {
     }
 
     /// Returns the members that do not vote.
-    pub fn learners(&self) -> impl Iterator<Item = (NodeId, &Member)> {
+    pub(crate) fn learners(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.members
             .iter()
             .filter(|(id, _)| !self.voters.contains(id))
@@ -72,14 +72,14 @@ impl Facts {
 
     /// Returns a member's name, or the id as text if it is no longer a member.
     #[must_use]
-    pub fn name_of(&self, id: NodeId) -> String {
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
         let member = self.members.get(&id);
         member.map_or_else(|| format!("id {id}"), |member| member.name.clone())
     }
 
     /// Returns the leader when it is another node.
     #[must_use]
-    pub fn remote_leader(&self, me: NodeId) -> Option<&Leader> {
+    pub(crate) fn remote_leader(&self, me: NodeId) -> Option<&Leader> {
         self.leader.as_ref().filter(|leader| leader.id != me)
     }
 }

@@ -13,6 +13,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::ReadLevel;
 use openraft::errors::{ForwardReason, LinearizableReadError, RaftError};
 use openraft::rt::WatchReceiver;
@@ -22,7 +23,6 @@ use super::own_term::{committed_in_term, is_state_of_term};
 use super::{Consensus, ReadError};
 use crate::node::read::staleness::Freshness;
 use crate::raft::{LogId, RaftOptions};
-use crate::runtime;
 
 /// The newest heartbeat round that a quorum has answered.
 #[derive(Debug, Clone, Copy)]
@@ -136,7 +136,7 @@ impl Consensus {
     ///
     /// Read index: Raft dissertation §6.4. At `default`, a quorum acknowledgement within
     /// `read_lease` makes a new heartbeat round unnecessary.
-    pub async fn read_index(&self, level: ReadLevel) -> Result<u64, ReadError> {
+    pub(crate) async fn read_index(&self, level: ReadLevel) -> Result<u64, ReadError> {
         let policy: LinearizerOption = match level {
             ReadLevel::Stale => return Ok(0),
             ReadLevel::Default => LinearizerOption::new(Some(self.read_lease()), true),

@@ -27,6 +27,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use conclave_shared::Role;
 use conclave_shared::api::cluster::DiskState;
+use conclave_state::Outcome;
 use openraft::ServerState;
 use openraft::rt::WatchReceiver;
 use parking_lot::Mutex;
@@ -34,7 +35,6 @@ use tokio::sync::Notify;
 
 use super::write::disk::FullDisks;
 use crate::raft::{Member, NodeId};
-use crate::state::Outcome;
 use crate::storage::{DiskSpace, ErasableFiles, ExtraLog, PublishedState, Raft, SyncMonitor};
 use round_trips::RoundTrips;
 use voting::VotingModes;
@@ -59,7 +59,7 @@ pub struct LogProgress {
 pub struct Follower {
     pub id: NodeId,
     pub match_index: u64,
-    pub last_ack: Option<Duration>,
+    pub(crate) last_ack: Option<Duration>,
 }
 
 /// Why a proposal was refused or its outcome is unknown.
@@ -79,7 +79,7 @@ pub(super) enum ProposeError {
 
 /// Why no read index was obtained. Reads have no effect, so a retry is always safe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReadError {
+pub(crate) enum ReadError {
     NotLeader,
     NoQuorum(String),
 }

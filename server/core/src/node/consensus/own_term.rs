@@ -3,8 +3,9 @@
 //! A new leader's log has every committed entry, but its commit index and its state may be behind the
 //! last leader's. An entry of its own term follows all those entries (Raft §5.4.2, §8).
 
+use conclave_state::Position;
+
 use crate::raft::LogId;
-use crate::state::Position;
 
 /// Returns the commit index, or `None` unless the last committed entry is of `term`.
 pub(super) fn committed_in_term(committed: Option<LogId>, term: u64) -> Option<u64> {

@@ -7,7 +7,7 @@ use super::Consensus;
 
 /// Counts the proposals that wait for their batch. Clones share the count.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct QueuedProposals(Arc<AtomicUsize>);
+pub struct QueuedProposals(Arc<AtomicUsize>);
 
 /// Counts as one proposal until it is dropped.
 #[derive(Debug)]

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
+use conclave_base::runtime::{self, clock};
 use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 
@@ -15,7 +16,6 @@ use crate::raft::timeouts::Timeouts;
 use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
 };
-use crate::runtime::{self, clock};
 use crate::storage::{
     DiskSpace, ErasableFiles, ExtraLog, PublishedState, Raft, StateMachine, SyncMonitor,
 };

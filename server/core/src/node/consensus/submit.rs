@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use conclave_state::Command;
 use futures::{StreamExt, stream};
 use openraft::errors::{
     ChangeMembershipError, ClientWriteError, ForwardReason, ForwardToLeader, RaftError,
@@ -12,7 +13,6 @@ use openraft::raft::WriteOption;
 use super::{AppliedProposal, Consensus, ProposeError};
 use crate::node::write::proposals::Outcomes;
 use crate::raft::{Payload, TypeConfig};
-use crate::state::Command;
 use crate::storage::{WriterRole, encoded_size};
 
 impl Consensus {

@@ -5,8 +5,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+
 use crate::node::{Consensus, Node, ServiceError};
-use crate::runtime::clock;
 
 /// A state of at most this age, in leases, is current. Under load, a follower is always a few round
 /// trips and one sync behind.

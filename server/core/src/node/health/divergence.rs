@@ -91,7 +91,6 @@ impl Node {
         if self.0.consensus.set_diverged(false) {
             tracing::info!("a majority agrees with this node's data: it serves again");
             // After a restart the node passes its history on again, so the wrong values must not stay on the disk.
-            #[cfg(not(feature = "simulation"))]
             self.trim_whole_history();
         }
     }

@@ -100,8 +100,9 @@ impl RecentLog {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     const MIB: u64 = 1 << 20;
 

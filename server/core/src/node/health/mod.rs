@@ -17,12 +17,12 @@ mod working_leader;
 use std::sync::OnceLock;
 use std::time::Instant;
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 
 use super::Node;
 use super::consensus::{Consensus, Facts};
 use crate::raft::RaftOptions;
-use crate::runtime::clock;
 
 /// What a node has observed of the cluster.
 pub(super) struct HealthState {

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::cause::Cause;
 use conclave_shared::{NodeStatus, majority};
 
 use crate::node::consensus::Facts;
 use crate::node::{Node, Reason};
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// A longer gap between two of the timeline's checks means that this node was frozen.
 const FROZEN_AFTER: Duration = Duration::from_secs(2);

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+
 use super::stalled_followers::StallDetector;
 use super::table::{self, HealthObservations, HealthTable, MemberObservations};
 use crate::node::Node;
 use crate::node::consensus::Facts;
 use crate::node::consensus::own_term::is_state_of_term;
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// A longer gap between checks means that the leader was frozen, so the time for which it has had a
 /// quorum restarts from zero.

@@ -9,13 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::NodeStatus;
 use conclave_shared::api::cluster::StateComparison;
 
 use crate::node::consensus::Facts;
 use crate::node::{LEADER_PAUSE, Node, ServiceError};
 use crate::raft::NodeId;
-use crate::runtime;
 
 pub(super) const COMPARISON_INTERVAL: Duration = Duration::from_secs(3);
 /// Longest wait for this node to reach the index of a member that is ahead.
@@ -273,7 +273,7 @@ impl Node {
 
     /// Compares this node's state with that of every reachable member except read replicas. The status
     /// shows the results.
-    pub async fn compare_replicas(&self) {
+    pub(crate) async fn compare_replicas(&self) {
         let (facts, replicas) = (self.facts(), &self.0.health.replicas);
         replicas
             .lock()

@@ -74,8 +74,9 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     #[test]
     fn only_who_answers_and_lacks_entries_for_long_is_without() {

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::backup::BackupStatus;
 use conclave_shared::api::cluster::{FollowerProgress, MemberState, QuorumStatus, StateHash};
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
+use conclave_state::{CLUSTER_FORMAT, StateView};
 use serde::de::DeserializeOwned;
 
 use super::table::is_dead;
 use crate::node::consensus::Facts;
 use crate::node::{CallError, Node, NodeStamp, PeerReply, PeerRequest, Reason};
 use crate::raft::{Member, NodeId};
-use crate::runtime::clock;
-use crate::state::{CLUSTER_FORMAT, StateView};
 
 /// Longest wait for one member's status.
 const MEMBER_WAIT: Duration = Duration::from_millis(800);
@@ -259,7 +259,7 @@ impl Node {
         }
     }
 
-    pub(crate) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, Reason> {
+    pub async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, Reason> {
         let asked = clock::now();
         let status: Result<NodeStatus, Reason> = self.ask_peer_for(id).await;
         self.note_member_history(id, status.as_ref().ok(), asked);

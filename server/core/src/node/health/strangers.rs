@@ -5,12 +5,12 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::cluster::{Stranger, StrangerKind};
 
 use crate::node::consensus::Facts;
 use crate::node::{ForeignNode, JoinRequest, Node};
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// Maximum callers kept. A full list takes no new caller, so that many callers cannot hide each other.
 const MAX_CALLERS: usize = 16;

@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::MarkKind;
 use conclave_shared::api::timeline::{
     ClusterChange, ClusterChangeKind, ClusterTimeline, KEPT_CHANGES,
@@ -17,7 +18,6 @@ use super::replicas::COMPARISON_INTERVAL;
 use crate::node::Node;
 use crate::node::consensus::Facts;
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// A change of members is recent if the cluster lacked it this many leases ago.
 const RECENT_LEASES: u32 = 4;

@@ -8,9 +8,10 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_state::{Op, Outcome};
+
 use crate::node::Node;
-use crate::runtime::{self, clock};
-use crate::state::{Op, Outcome};
 
 /// Longest interval between commands while any key or claim has a deadline.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -10,9 +10,10 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+
 use crate::node::Node;
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 /// Time allotted to each voter's campaign: a vote round trip. The sync of the candidate's own vote
 /// is added, up to an election timeout.

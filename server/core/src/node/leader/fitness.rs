@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::MarkKind;
 
 use super::pause::{LeaderPause, PauseMoment, PauseReason, Succession};
@@ -13,7 +14,6 @@ use crate::node::health::table;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_SUCCESSOR_SYNC, slowest_quorum_round};
-use crate::runtime::clock;
 
 /// The name by which `-log` selects these messages.
 pub(super) const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";

@@ -154,10 +154,11 @@ impl LeaderPause {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::PauseReason::{LostQuorum, SlowLinks, StalledCommits, StalledDisk};
     use super::Succession::{Impossible, Possible, Uncertain};
     use super::*;
-    use crate::runtime::clock;
 
     /// Returns the periods of the first minute in which the leader pauses, in tenths of a second.
     /// The reason holds all the time, and no other voter is elected.

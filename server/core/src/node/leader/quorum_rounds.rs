@@ -69,8 +69,9 @@ impl QuorumWatch {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     const LEASE: Duration = Duration::from_millis(800);
     const fn ms(time: u64) -> Duration {

@@ -37,8 +37,9 @@ impl ApplyWatch {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     #[test]
     fn only_pending_entries_without_any_progress_are_a_stall() {

@@ -161,8 +161,9 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     const LOOK: Duration = Duration::from_millis(50);
 

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
 use futures::future::{Either, select};
 use tokio::sync::oneshot;
 
@@ -16,7 +17,6 @@ use crate::node::members::add::unexpected;
 use crate::node::members::read_replicas::never_votes;
 use crate::node::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, ServiceError};
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 /// Interval between checks that the target has the whole log.
 const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
@@ -24,7 +24,8 @@ const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
 /// the service.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
 /// Timeout for checking that another voter is still running.
-const PROBE_WAIT: Duration = Duration::from_secs(2).saturating_add(crate::platform::REFUSAL_DELAY);
+const PROBE_WAIT: Duration =
+    Duration::from_secs(2).saturating_add(conclave_base::platform::REFUSAL_DELAY);
 /// Interval between checks that another voter is still reachable.
 const LOOK: Duration = Duration::from_millis(100);
 

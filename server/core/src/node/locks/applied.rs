@@ -5,11 +5,12 @@
 
 use std::sync::atomic::Ordering;
 
+use conclave_base::runtime;
+use conclave_state::{Change, ClaimChange, Holder, LockChangeKind, LockName, SessionId, StateView};
+
 use super::{ClaimState, RenewedClaim};
 use crate::events::EventBatch;
 use crate::node::Node;
-use crate::runtime;
-use crate::state::{Change, ClaimChange, Holder, LockChangeKind, LockName, SessionId, StateView};
 
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
 const TAKE: usize = 256;

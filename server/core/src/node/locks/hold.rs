@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_state::{LockLimit, LockName, Op, Outcome, Rejection, Release, RequestId, SessionId};
 use tokio::sync::oneshot;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{Instrument as _, Span};
 
 use super::{AGAIN, ClaimState, RenewalGuard};
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
-use crate::runtime::{self, clock};
-use crate::state::{LockLimit, LockName, Op, Outcome, Rejection, Release, RequestId, SessionId};
 
 /// TTL of a claim that lives as long as its connection, milliseconds.
 const CONNECTION_TTL_MS: u64 = 10_000;

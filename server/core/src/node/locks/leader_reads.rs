@@ -3,13 +3,13 @@
 use std::future::ready;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{Batch, BatchOutcome, Op, Outcome, Rejection};
 
 use crate::node::consensus::Leader;
 use crate::node::{Node, PeerReply, PeerRequest, Routing, ServiceError};
 use crate::raft::timeouts::Timeouts;
-use crate::runtime;
-use crate::state::{Batch, BatchOutcome, Op, Outcome, Rejection};
 
 /// A node with an older state asks the leader. That costs no log entry, so slow disks do not raise
 /// this limit.

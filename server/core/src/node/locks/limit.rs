@@ -4,10 +4,10 @@
 //! beside other readers. A claim's limit never changes, so any state that has the claim can decide.
 
 use conclave_shared::ReadLevel;
+use conclave_state::{LockLimit, Outcome, SessionId, StateView};
 
 use super::ClaimRequest;
 use crate::node::{Node, ReadOptions, Routing, ServiceError};
-use crate::state::{LockLimit, Outcome, SessionId, StateView};
 
 /// Maximum number of limits that a node keeps for sessions that it has not applied yet.
 const MAX_REMEMBERED_LIMITS: usize = 10_000;

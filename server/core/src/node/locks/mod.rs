@@ -21,7 +21,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::limits;
+use conclave_state::{LockLimit, LockName, Op, Outcome, SessionId};
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -29,13 +31,11 @@ use tokio::sync::{Notify, watch};
 
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
 use crate::metrics::RequestedWait;
-use crate::runtime::{self, clock};
-use crate::state::{LockLimit, LockName, Op, Outcome, SessionId};
 
 pub(super) use applied::follow_claims;
 pub use hold::{Hold, HoldError};
-pub use owner::NamedOwner;
-pub use polling::WaiterQuestion;
+pub(crate) use owner::NamedOwner;
+pub(crate) use polling::WaiterQuestion;
 pub(super) use polling::poll_for_waiters;
 pub use queued_keys::{KeyTurn, QueuedKey};
 
@@ -89,7 +89,7 @@ struct RenewedClaim {
 
 /// Keeps renewing a claim. Dropping the guard stops the renewals but does not release the claim.
 #[derive(Debug)]
-pub struct RenewalGuard {
+pub(crate) struct RenewalGuard {
     keeper: Arc<ClaimRenewer>,
     session: SessionId,
     number: u64,
@@ -122,7 +122,7 @@ impl RenewalGuard {
     }
 
     /// Waits until the claim's state differs from `known`, and returns the new state. Cancel safe.
-    pub async fn changed(&mut self, known: ClaimState) -> ClaimState {
+    pub(crate) async fn changed(&mut self, known: ClaimState) -> ClaimState {
         match self
             .claim_state
             .wait_for(|claim_state| *claim_state != known)

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use conclave_shared::ReadLevel;
+use conclave_state::{LockName, Rejection, SessionId, StateView};
 use serde::{Deserialize, Serialize};
 
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
-use crate::state::{LockName, Rejection, SessionId, StateView};
 
 /// A session, and the owner that a request names for it.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -6,7 +6,9 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::limits;
+use conclave_state::{LockName, SessionId, StateView};
 use futures::future::{join, join_all};
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +17,6 @@ use super::queued_keys::key_states_in;
 use super::{ClaimRenewer, ClaimState, QueuedKey, renew};
 use crate::node::consensus::Leader;
 use crate::node::{Node, PeerReply, PeerRequest, ServiceError};
-use crate::runtime::{self, clock};
-use crate::state::{LockName, SessionId, StateView};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// One renewal can confirm all grants of an answer. Even the longest keys fit a frame.

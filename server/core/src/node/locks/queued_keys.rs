@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use conclave_state::{Batch, Comparison, Operand, Relation, Span, State, Step, StepResult};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use tokio::sync::oneshot;
 use super::{ClaimState, WaiterQuestion};
 use crate::node::consensus::Leader;
 use crate::node::{Node, ServiceError};
-use crate::state::{Batch, Comparison, Operand, Relation, Span, State, Step, StepResult};
 
 /// Waiters in one log entry. Each needs two steps, and a batch of 128 steps is not long.
 const KEYS_PER_BATCH: usize = 64;

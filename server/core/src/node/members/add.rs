@@ -5,8 +5,11 @@ use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_base::util::shell::quoted;
 use conclave_shared::api::cause::Cause;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{Op, Outcome};
 
 use super::rules::{self, NameRefusal};
 use crate::node::consensus::{Facts, Leader, ProposeError};
@@ -16,9 +19,6 @@ use crate::node::{
 };
 use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
-use crate::runtime;
-use crate::state::{Op, Outcome};
-use crate::util::shell::quoted;
 
 /// A member with a longer silence does not count as running, however long a lease is. So a
 /// replacement sees its predecessor as running for too short a time to become a stranger.

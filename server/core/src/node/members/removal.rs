@@ -3,6 +3,7 @@
 //! The leader applies a change only if the membership is unchanged since planning. A leader that is
 //! being removed first transfers leadership, and its successor removes it.
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
 use conclave_shared::{ReadLevel, limits};
 
@@ -15,7 +16,6 @@ use crate::node::{
     ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
 };
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// A planned change and the reason for refusing it, if any.
 struct PlannedChange {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::MarkKind;
 
 use super::rules;
@@ -11,7 +12,6 @@ use crate::node::Node;
 use crate::node::consensus::{Facts, Swap};
 use crate::node::health::table::{HealthTable, SILENT};
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 /// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
 const TURN: Duration = Duration::from_secs(3);

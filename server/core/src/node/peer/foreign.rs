@@ -5,12 +5,12 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::api::cluster::ForeignPeer;
 use parking_lot::Mutex;
 
 use crate::node::Node;
 use crate::raft::{ClusterId, NodeId};
-use crate::runtime::clock;
 
 /// Maximum foreign nodes kept; the least recently seen is evicted.
 const MOST: usize = 16;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::MemberAddress;
 
 use crate::node::consensus::{Facts, Leader};
 use crate::node::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Routing, ServiceError};
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 impl Node {
     /// Returns the deadline of a request that begins now. It moves if the disks turn out to be slow.

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use conclave_shared::ReadLevel;
+use conclave_state::{Batch, BatchOutcome, Guard, Key, Op, Outcome, Record, Rejection, RequestId};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,6 @@ use crate::node::{
     ServiceError, TermReport, VotingMode,
 };
 use crate::raft::{ClusterId, EntryId, Member, NodeId};
-use crate::state::{Batch, BatchOutcome, Guard, Key, Op, Outcome, Record, Rejection, RequestId};
 
 /// A write forwarded to the leader, which adds the timestamps.
 #[derive(Debug, Clone, Serialize, Deserialize)]

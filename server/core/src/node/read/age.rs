@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::{ReadLevel, Role};
+use conclave_state::{Position, StateView};
 use smol_str::SmolStr;
 
 use super::staleness::Contact;
 use crate::node::consensus::{Facts, QuorumRound};
 use crate::node::{AnswerMeta, Node, Timing};
-use crate::runtime::clock;
-use crate::state::{Position, StateView};
 
 /// A value read from the state, with its log position and maximum age.
 pub(in crate::node) struct DatedRead<T> {

@@ -4,11 +4,11 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::{self, clock};
 use conclave_shared::ReadLevel;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
-use crate::runtime::{self, clock};
 use crate::storage::{BackupStream, PinnedState};
 
 /// Maximum concurrent backups.

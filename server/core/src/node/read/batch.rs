@@ -3,14 +3,14 @@
 //! Missing history gives "compacted", never a wrong answer.
 
 use conclave_shared::ReadLevel;
+use conclave_state::{
+    Allowance, Batch, BatchLimit, BatchOutcome, RangeQuery, Rejection, State, StateView,
+};
 
 use super::member_history::HistoryScope;
 use super::past::off_thread;
 use crate::events::{Events, FetchReplaced};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
-use crate::state::{
-    Allowance, Batch, BatchLimit, BatchOutcome, RangeQuery, Rejection, State, StateView,
-};
 
 /// A batch that looks at more keys runs on a view, because applying waits for a reader of the state.
 const QUICK_VISITS: usize = 256;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime;
 use conclave_shared::plan::join_by_key;
+use conclave_state::{ChangeSet, Key, KeySource as _, Record, Span, StateView};
 
 use super::member_history::{HistoryNeed, HistoryScope};
 use super::past::{off_thread, revision_gone};
@@ -14,8 +16,6 @@ use crate::events::{
     ChangeKind, ChangeSearch, Events, FetchReplaced, Filter, PastKeys, RingEntry, Selection,
 };
 use crate::node::{Node, ServiceError};
-use crate::runtime;
-use crate::state::{ChangeSet, Key, KeySource as _, Record, Span, StateView};
 
 /// One page compares at most this many names.
 const COMPARED_NAMES: usize = 100_000;

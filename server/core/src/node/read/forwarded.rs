@@ -8,15 +8,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::DiskState;
+use conclave_state::{Key, Record, StateView};
 
 use crate::metrics::RequestedWait;
 use crate::node::consensus::{Facts, Leader};
 use crate::node::{Answer, Node, PeerReply, PeerRequest, ReadOptions, ServiceError};
 use crate::raft::timeouts::Timeouts;
-use crate::runtime::clock;
-use crate::state::{Key, Record, StateView};
 
 enum LeadersAnswer {
     Value(Answer<Option<Arc<Record>>>),

@@ -7,7 +7,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime;
 use conclave_shared::ReadLevel;
+use conclave_state::{Change, ChangeSet, Key, Record, StateView};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -17,8 +19,6 @@ use super::questions::{HistoryQuestion, encoded, one_answer, single_change};
 pub use crate::history::{ChangeCursor, ChangeQuery, ScanEnd, Versions};
 use crate::history::{History, HistoryError};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
-use crate::runtime;
-use crate::state::{Change, ChangeSet, Key, Record, StateView};
 
 /// Longest wait for the history to catch up with the applied state.
 const CATCH_UP: Duration = Duration::from_secs(2);

@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::Key;
+use conclave_state::StateView;
 
-use crate::node::{Answer, AnswerMeta, StateView};
-use crate::state::Key;
+use crate::node::{Answer, AnswerMeta};
 
 /// Maximum views kept; the least recently used is evicted.
-pub const PINS: usize = 64;
+pub(crate) const PINS: usize = 64;
 /// How long a view stays pinned after its last use.
-pub const PIN_TTL: Duration = Duration::from_secs(60);
+pub(crate) const PIN_TTL: Duration = Duration::from_secs(60);
 
 const CURSOR_FORMAT: u8 = 1;
 const PAST_CURSOR_FORMAT: u8 = 2;
@@ -151,9 +152,10 @@ impl Pin {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::State;
+
     use super::*;
     use crate::node::Timing;
-    use crate::state::State;
 
     fn answer(revision: u64) -> Answer<Arc<StateView>> {
         let meta = AnswerMeta {
@@ -197,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_view_is_kept_until_it_was_unused_for_a_minute() {
-        let (pins, start) = (Pins::default(), crate::runtime::clock::now());
+        let (pins, start) = (Pins::default(), conclave_base::runtime::clock::now());
         pins.keep(&answer(7), start);
         assert!(pins.find(7, start + PIN_TTL / 2).is_some());
         let found = pins.find(7, start + PIN_TTL).unwrap();
@@ -213,7 +215,7 @@ mod tests {
 
     #[test]
     fn the_view_unused_for_longest_makes_room() {
-        let (pins, start) = (Pins::default(), crate::runtime::clock::now());
+        let (pins, start) = (Pins::default(), conclave_base::runtime::clock::now());
         for revision in 0..PINS as u64 {
             pins.keep(&answer(revision), start + Duration::from_millis(revision));
         }

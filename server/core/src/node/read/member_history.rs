@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use conclave_base::runtime::{self, clock};
 use conclave_shared::{NodeStatus, ReadLevel};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -20,7 +21,6 @@ use super::past::{CONCURRENT_READS, take_turn};
 use super::questions::HistoryQuestion;
 use crate::node::{CallError, Node, PeerReply, PeerRequest, ServiceError};
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 /// How long a status counts. Only read replicas get no new one of each other by then.
 const STATUS_TTL: Duration = Duration::from_secs(30);
@@ -51,14 +51,14 @@ impl HistoryScope {
 
 /// Where a history begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HistoryStart {
+pub(crate) struct HistoryStart {
     pub revision: u64,
     pub wall_ms: Option<u64>,
 }
 
 /// What a question needs of a member's history.
 #[derive(Debug, Clone, Copy)]
-pub struct HistoryNeed {
+pub(crate) struct HistoryNeed {
     /// The first revision that matters.
     first: u64,
     /// A history that begins after this revision is of no use.
@@ -70,7 +70,7 @@ pub struct HistoryNeed {
 impl HistoryNeed {
     /// Every change after the revision `after`, up to `upto`.
     #[must_use]
-    pub const fn between(after: u64, upto: u64) -> Self {
+    pub(crate) const fn between(after: u64, upto: u64) -> Self {
         let first = after.saturating_add(1);
         Self {
             first,
@@ -81,7 +81,7 @@ impl HistoryNeed {
 
     /// As many changes before the revision `oldest` as any member has.
     #[must_use]
-    pub const fn before(oldest: u64) -> Self {
+    pub(crate) const fn before(oldest: u64) -> Self {
         let last = oldest.saturating_sub(1);
         Self {
             first: 1,
@@ -204,7 +204,7 @@ impl Node {
 
     /// Returns where the longest history of another member begins. Asks no member.
     #[must_use]
-    pub fn members_history_start(&self, scope: HistoryScope) -> Option<HistoryStart> {
+    pub(crate) fn members_history_start(&self, scope: HistoryScope) -> Option<HistoryStart> {
         let sources = self.history_sources(scope);
         sources.into_iter().map(|(_, it)| it.start).min()
     }

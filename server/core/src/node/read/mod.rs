@@ -10,12 +10,11 @@ pub mod backup;
 mod batch;
 pub mod differences;
 mod forwarded;
-#[cfg(not(feature = "simulation"))]
 pub mod history;
 pub mod listing;
 pub mod member_history;
 mod past;
-pub mod questions;
+pub(crate) mod questions;
 mod rounds;
 pub(super) mod staleness;
 mod terms;
@@ -26,7 +25,9 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, Record, StateView};
 use tokio::sync::Semaphore;
 
 use super::consensus::{Consensus, Facts, ReadError};
@@ -37,8 +38,6 @@ use super::{
     ServiceError,
 };
 use crate::raft::timeouts::Timeouts;
-use crate::runtime::clock;
-use crate::state::{Key, Record, StateView};
 use age::DatedRead;
 use rounds::Rounds;
 use staleness::Contact;
@@ -58,7 +57,6 @@ pub(super) struct ReadState {
     member_past_turns: Arc<Semaphore>,
     members: member_history::MemberHistories,
     /// This node's history; set once, before requests are served.
-    #[cfg(not(feature = "simulation"))]
     history: history::HistoryAccess,
 }
 
@@ -88,17 +86,8 @@ impl ReadState {
             past_turns: Arc::new(Semaphore::new(past::CONCURRENT_READS)),
             member_past_turns: Arc::new(Semaphore::new(past::CONCURRENT_READS)),
             members: member_history::MemberHistories::new(),
-            #[cfg(not(feature = "simulation"))]
             history: history::HistoryAccess::new(),
         }
-    }
-}
-
-#[cfg(feature = "simulation")]
-impl Node {
-    /// A simulated node has no history.
-    pub(in crate::node) const fn oldest_wall_ms(&self) -> Option<u64> {
-        None
     }
 }
 

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime;
+use conclave_state::{Span, StateView};
 use futures::future::try_join;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -12,8 +14,6 @@ use crate::events::{
     Events, FetchReplaced, MissingChanges, PastKeys, ReplacedQuery, ReplacedWindow,
 };
 use crate::node::{Node, ServiceError};
-use crate::runtime;
-use crate::state::{Span, StateView};
 
 /// Reads that may run at once. Each occupies a thread, even on a hung disk.
 pub(super) const CONCURRENT_READS: usize = 8;
@@ -64,7 +64,7 @@ impl Node {
             result => return result,
         };
         // The simulation runs a blocking read inline, where it cannot wait for a member.
-        if cfg!(feature = "simulation") || !self.has_member_for(scope, need).await {
+        if runtime::IS_SIMULATED || !self.has_member_for(scope, need).await {
             return Err(self.with_members_start(scope, gone));
         }
         let result = Box::pin(self.read_from_members(read)).await;

@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::util::encoding;
+use conclave_state::{Change, ChangeSet, Key};
 use serde::{Deserialize, Serialize};
 
 use super::member_history::HistoryScope;
 use super::past::{off_thread, revision_gone};
 use crate::events::{Events, ReplacedQuery};
 use crate::node::{Node, PeerReply, ServiceError};
-use crate::state::{Change, ChangeSet, Key};
-use crate::util::encoding;
 
 /// An answer with changes ends with the one that reaches this size.
 const ANSWER_BYTES: usize = 4 << 20;
@@ -32,13 +32,16 @@ pub enum HistoryQuestion {
     Replaced(ReplacedQuery),
     /// `(Vec<ChangeSet>, bool)`: the changes of [`Node::first_changes`] after the first `skip`, each
     /// in a set of its own, and whether more follow.
-    FirstChanges { after: u64, upto: u64, skip: usize },
+    FirstChanges {
+        after: u64,
+        upto: u64,
+        skip: usize,
+    },
     /// `BTreeSet<Key>`: see [`Node::not_deleted_between`].
     NotDeleted {
         keys: BTreeSet<Key>,
         revisions: (u64, u64),
     },
-    #[cfg(not(feature = "simulation"))]
     Stored(super::history::StoredQuestion),
 }
 
@@ -98,7 +101,6 @@ impl Node {
                 let kept = self.not_deleted_between(HistoryScope::Node, keys, revisions);
                 encoded(kept.await?).await?
             }
-            #[cfg(not(feature = "simulation"))]
             HistoryQuestion::Stored(question) => self.stored_for_peer(question).await?,
         };
 

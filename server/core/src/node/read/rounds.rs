@@ -3,10 +3,10 @@
 //! A read may only use a round that started after the read arrived, or it could be stale (etcd
 //! #20418). Reads that arrive between the starts of two rounds share the second.
 
+use conclave_base::runtime::{self, ReplySlot, Task};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::node::pace::BatchPace;
-use crate::runtime::{self, ReplySlot, Task};
 
 /// Maximum reads queued for the next round. Further reads are refused at once.
 const WAITING: usize = 8_192;

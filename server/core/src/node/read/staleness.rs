@@ -17,10 +17,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-
-use crate::runtime::clock;
 
 /// Maximum number of heartbeats kept while this node has yet to apply their `covers` index.
 const REMEMBERED: usize = 128;
@@ -180,7 +179,7 @@ impl Contact {
 
     /// Returns the highest commit index in any heartbeat; `None` before the first.
     #[must_use]
-    pub fn leaders_commit(&self) -> Option<u64> {
+    pub(crate) fn leaders_commit(&self) -> Option<u64> {
         let inner = self.0.lock();
         inner.last_contact.map(|_| inner.commit_index)
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::majority;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -21,7 +22,6 @@ use crate::node::consensus::term_report::LeaderReport;
 use crate::node::pace::BatchPace;
 use crate::node::{Node, NodeInner, PeerReply, PeerRequest, ServiceError, TermReport};
 use crate::raft::NodeId;
-use crate::runtime::{self, clock};
 
 /// Shortest interval between the rounds that test whether the voters answer again.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);

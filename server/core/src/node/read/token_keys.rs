@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+use conclave_base::util::token_keys::TokenKeys;
 use conclave_shared::ReadLevel;
+use conclave_state::{Key, Record};
 use futures::future::{try_join, try_join_all};
 
 use crate::node::{Answer, LEADER_PAUSE, Node, ReadOptions, ServiceError};
 use crate::raft::ClusterId;
-use crate::runtime::{self, clock};
-use crate::state::{Key, Record};
-use crate::util::token_keys::TokenKeys;
 
 /// A node whose state may be older than this asks the leader about a token.
 const MAX_STALE: Duration = Duration::from_secs(2);

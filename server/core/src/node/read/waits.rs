@@ -3,12 +3,12 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, Elapsed, clock};
 use conclave_shared::limits;
 
 use crate::metrics::RequestedWait;
 use crate::node::{Node, ReadOptions, ServiceError};
 use crate::raft::timeouts::Timeouts;
-use crate::runtime::{self, Elapsed, clock};
 
 impl Node {
     /// Runs the part of a read that needs the leader, within [`Timeouts::read`] and the client's

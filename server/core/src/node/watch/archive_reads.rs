@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use conclave_base::runtime::{self, Task};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::events::{ChangeSearch, Events, MissingChanges, WokenWatches};
-use crate::runtime::{self, Task};
 
 /// Batches of one stream that are being read, or wait to be sent.
 const BATCHES_PER_STREAM: usize = 2;

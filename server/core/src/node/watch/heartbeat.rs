@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::ClusterStatus;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
 use crate::node::Node;
-use crate::runtime::{self, clock};
 
 /// Default interval between heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_secs(2);

@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime::{self, clock};
+
 use crate::node::{Node, ServiceError};
-use crate::runtime::{self, clock};
 
 /// A stream that needs a leader ends after this long without one, or later with slow disks or a long round trip.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);

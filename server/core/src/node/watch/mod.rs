@@ -20,7 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, BackgroundTurn, clock};
 use conclave_shared::NodeStatus;
+use conclave_state::StateView;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use smol_str::SmolStr;
@@ -29,8 +31,6 @@ use super::{Node, ServiceError};
 use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
 use crate::raft::ClusterId;
-use crate::runtime::{self, BackgroundTurn, clock};
-use crate::state::StateView;
 use batch_size::{BatchSize, WatchesBehind};
 use heartbeat::ClusterSample;
 pub use leader_contact::CallNeeds;

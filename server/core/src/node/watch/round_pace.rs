@@ -3,8 +3,9 @@
 
 use std::time::Instant;
 
+use conclave_base::runtime::{self, BackgroundTurn, clock};
+
 use super::slots::Slots;
-use crate::runtime::{self, BackgroundTurn, clock};
 
 /// Watches that a stream reads before it lets other tasks run.
 const READS_PER_TURN: usize = 64;

@@ -52,8 +52,9 @@ impl Slots {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     #[test]
     fn moments_of_one_slot_have_one_beginning_and_one_end() {

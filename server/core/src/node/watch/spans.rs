@@ -11,6 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use conclave_base::runtime::{self, clock};
+use conclave_state::{Change, Span};
+
 use super::PROGRESS;
 use super::archive_reads::{ArchiveRead, ArchiveReads};
 use super::batch_size::BatchSize;
@@ -21,8 +24,6 @@ use crate::events::{
 };
 use crate::metrics::WatcherGauge;
 use crate::node::{Node, ServiceError};
-use crate::runtime::{self, clock};
-use crate::state::{Change, Span};
 
 /// Maximum number of watches in all streams of a node.
 const WATCHES: usize = 65_536;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use conclave_state::{Key, Lock, LockName, Record, StateView};
+
 use super::batch_size::SMALL_BYTES;
 use crate::events::{ChangeKind, Filter};
-use crate::state::{Key, Lock, LockName, Record, StateView};
 
 /// A part ends at this many keys or holders, or when this many keys were looked at for it.
 const PART_ENTRIES: usize = 64;

@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
+use conclave_base::runtime;
+use conclave_state::Op;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::window::{WindowShare, WindowWaiter, WriteWindow};
 use crate::node::{Node, ServiceError};
-use crate::runtime;
-use crate::state::Op;
 
 /// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
 const WRITE_KIB: usize = 64 << 10;

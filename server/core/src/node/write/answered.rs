@@ -7,11 +7,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
+use conclave_state::Op;
 use parking_lot::Mutex;
 
 use crate::node::{ApplyWait, Node};
-use crate::runtime::clock;
-use crate::state::Op;
 
 /// Readers wait for a write until this long after its answer.
 const AWAITED_FOR: Duration = Duration::from_secs(1);

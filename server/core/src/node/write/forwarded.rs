@@ -1,5 +1,7 @@
 //! Sends a follower's writes to the leader.
 
+use conclave_base::runtime::{self, clock};
+use conclave_state::Outcome;
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
@@ -12,8 +14,6 @@ use crate::node::{
 };
 use crate::raft::NodeId;
 use crate::raft::timeouts::Timeouts;
-use crate::runtime::{self, clock};
-use crate::state::Outcome;
 
 impl Node {
     /// Forwards a write once it is admitted. Renewals share the connection, and must not find a long

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::api::folders::FolderUsage;
+use conclave_state::Key;
 
 use crate::node::Node;
-use crate::runtime::{self, clock};
-use crate::state::Key;
 
 /// A count visits every key, so it is not repeated sooner.
 const COUNT_INTERVAL: Duration = Duration::from_secs(30);

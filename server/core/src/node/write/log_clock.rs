@@ -2,9 +2,8 @@
 
 use std::time::Instant;
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
-
-use crate::runtime::clock;
 
 /// A leader's log time: the last applied log time plus the monotonic time since. Wall clock jumps
 /// have no effect, and a new leader continues from the log.

@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_base::runtime;
 use conclave_shared::api::cluster::MemoryStatus;
 use conclave_shared::memory_limit::MemoryLimit;
+use conclave_state::{Addition, Command, Effect, Quota};
 use parking_lot::RwLock;
 
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
-use crate::runtime;
-use crate::state::{Addition, Command, Effect, Quota};
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 /// Locks and leases may each take this much however large the keys are: multi-master keys from a

@@ -24,7 +24,9 @@ mod window;
 
 use std::sync::Arc;
 
+use conclave_base::runtime::{self, clock};
 use conclave_shared::ReadLevel;
+use conclave_state::{BatchOutcome, Command, Op, Outcome, Rejection, RequestId};
 use tokio::sync::{Mutex, RwLock};
 use tracing::{Span, field};
 
@@ -32,8 +34,6 @@ use super::consensus::{AppliedProposal, Consensus, Facts, ProposeError};
 use super::pace::BatchPace;
 use super::{Answer, Node, NodeOptions, Proposal, ReadOptions, ServiceError, WriteRequest};
 use crate::metrics::ProposalResult;
-use crate::runtime::{self, clock};
-use crate::state::{BatchOutcome, Command, Op, Outcome, Rejection, RequestId};
 use admission::{MemoryPermit, WriteLimits, WritePermit};
 use log_clock::LogClock;
 use pauses::Pauses;

@@ -1,9 +1,9 @@
 //! Looking up the outcome of a write by request id, and making that outcome final.
 
 use conclave_shared::ReadLevel;
+use conclave_state::{Op, Outcome, RequestId, SettledRequest};
 
 use crate::node::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest};
-use crate::state::{Op, Outcome, RequestId, SettledRequest};
 
 impl Node {
     /// Looks up a request's outcome with a `consistent` read. An id without a token's name matches

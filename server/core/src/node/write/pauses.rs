@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::state::Requests;
+use conclave_state::Requests;
 
 /// A longer time between two samples is a pause.
 const MAX_GAP: Duration = Duration::from_secs(2);
@@ -103,8 +103,9 @@ impl Pauses {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     const TICK_MS: u64 = 50;
 

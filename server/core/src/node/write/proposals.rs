@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use conclave_base::runtime::{self, ReplySlot, Task};
+use conclave_state::Command;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -17,8 +19,6 @@ use tokio::sync::{mpsc, oneshot};
 use super::admission::WritePermit;
 use crate::node::consensus::{AppliedProposal, CountedProposal, ProposeError, QueuedProposals};
 use crate::node::pace::BatchPace;
-use crate::runtime::{self, ReplySlot, Task};
-use crate::state::Command;
 
 /// Maximum proposals queued for the next batch. `admission.rs` limits their total size.
 const WAITING: usize = 65_536;
@@ -166,12 +166,12 @@ async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::{Op, Outcome, RequestId};
     use futures::stream;
     use parking_lot::Mutex;
     use tokio::sync::Semaphore;
 
     use super::*;
-    use crate::state::{Op, Outcome, RequestId};
 
     fn command() -> Command {
         Command {

@@ -8,11 +8,11 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use conclave_shared::Role;
 
 use super::pauses::CommitSample;
 use crate::node::{Node, Proposal, WriteRequest};
-use crate::runtime::clock;
 
 /// A request with a client's id counts as received at most this long after its arrival.
 const MAX_RECEIPT_DELAY: Duration = Duration::from_secs(2);
@@ -121,8 +121,9 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
+    use conclave_state::{Op, RequestId};
+
     use super::*;
-    use crate::state::{Op, RequestId};
 
     #[test]
     fn a_clients_id_that_has_waited_long_keeps_the_index_of_its_arrival() {

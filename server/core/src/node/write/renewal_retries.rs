@@ -5,9 +5,10 @@
 
 use std::time::Instant;
 
+use conclave_base::runtime::clock;
+use conclave_state::{Op, Outcome};
+
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
-use crate::runtime::clock;
-use crate::state::{Op, Outcome};
 
 const MAX_ATTEMPTS: usize = 3;
 

@@ -1,14 +1,14 @@
 //! Renews leases. [`BatchPace`] spaces the commands, and the renewals that arrive meanwhile form
 //! the next one. A renewal is answered after its commit.
 
+use conclave_base::runtime;
 use conclave_shared::limits;
+use conclave_state::{LeaseAccess, LeaseId, Op, Outcome};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::pace::BatchPace;
 use crate::node::{Answer, Node, ServiceError};
-use crate::runtime;
-use crate::state::{LeaseAccess, LeaseId, Op, Outcome};
 
 /// Maximum number of renewals that wait for a command.
 const WAITING: usize = 65_536;

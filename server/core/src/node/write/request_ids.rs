@@ -2,9 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use conclave_base::runtime;
+use conclave_state::{Op, RequestId};
+
 use crate::node::Proposal;
-use crate::runtime;
-use crate::state::{Op, RequestId};
 
 /// Generates request ids from a random per-process part and a counter.
 #[derive(Debug)]

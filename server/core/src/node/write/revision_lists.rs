@@ -4,10 +4,10 @@
 //! state machine checks it again when it applies the write.
 
 use conclave_shared::ReadLevel;
+use conclave_state::{Op, Outcome, Put, Rejection};
 
 use crate::metrics::PendingWrite;
 use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Op, Outcome, Put, Rejection};
 
 /// No key ever has this revision, so a write that requires it fails with the current record.
 const NO_REVISION: u64 = 0;

@@ -5,12 +5,12 @@
 
 #![warn(clippy::wildcard_enum_match_arm)]
 
+use conclave_base::runtime::{self, Elapsed};
 use conclave_shared::api::access::{RECORD_KEYS, REVOCATION_KEYS, TOKEN_KEYS};
+use conclave_state::{Deletion, Effect, Key, Op, Outcome, Span, State};
 
 use super::admission::WritePermit;
 use crate::node::{Answer, Node, Proposal, ServiceError};
-use crate::runtime::{self, Elapsed};
-use crate::state::{Deletion, Effect, Key, Op, Outcome, Span, State};
 
 impl Node {
     /// Returns true if the operation must go through [`Self::propose_keeping_revocations`].

@@ -5,10 +5,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
-
-use crate::runtime::clock;
 
 /// The size of the window after a quiet time. A larger write enters an empty window.
 const MIN_BYTES: usize = 1 << 20;

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+
 use super::files::{self, LogFolder};
-use crate::runtime::clock;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a closing log goes on deleting. The next start deletes the rest.

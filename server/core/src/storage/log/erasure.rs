@@ -6,6 +6,7 @@
 
 use std::io;
 
+use conclave_base::runtime;
 use tokio::sync::oneshot;
 
 use super::Wal;
@@ -13,7 +14,6 @@ use super::files::LogFolder;
 use super::queue::stopped;
 use super::record::{self, LogRecord};
 use super::writer::HEADER_BYTES;
-use crate::runtime;
 use crate::storage::log_facts::LogBounds;
 
 /// The oldest file that was begun after an erasure.

@@ -7,10 +7,11 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use conclave_base::platform;
+use conclave_base::platform::files::{self, FileExt as _};
+
 #[cfg(test)]
 use super::tests::disk::{DiskCall, IS_NEARLY_FULL, observe};
-use crate::platform;
-use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
 use crate::storage::{cut_marker, disk_space};
 

@@ -2,11 +2,12 @@
 
 use std::fs::{self, File};
 
+use conclave_base::platform::files::FileExt as _;
+
 use super::files::LogFolder;
 use super::index;
 use super::record::{self, BadRecord, LogRecord};
 use super::writer::{FileLimits, LogWriter};
-use crate::platform::files::FileExt as _;
 use crate::storage::fuzzing::scratch;
 
 /// File system block size. All-zero blocks become holes, as after a power cut.

@@ -13,7 +13,6 @@ mod index;
 mod queue;
 mod record;
 mod recovery;
-#[cfg(not(feature = "simulation"))]
 mod salvage;
 mod summary;
 mod tail;
@@ -27,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::{io, thread};
 
+use conclave_base::runtime;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -35,13 +35,11 @@ use super::SyncMonitor;
 use super::log_facts::{LogBounds, encoded_size, must_sync_vote};
 use crate::metrics::Metrics;
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
-use crate::runtime;
 use files::LogFolder;
 use index::EntryIndex;
 use queue::{LogQueue, SyncWaiter, stopped};
 use record::LogRecord;
 use recovery::LogCheck;
-#[cfg(not(feature = "simulation"))]
 pub(super) use salvage::cut_at_damage;
 use writer::{FileLimits, LogWriter};
 

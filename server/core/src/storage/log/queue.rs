@@ -10,6 +10,8 @@ use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
+use conclave_state::Op;
 use parking_lot::{Condvar, Mutex};
 
 use super::record::LogRecord;
@@ -18,8 +20,6 @@ use super::tail::{LogTail, TailAmount};
 use super::writer::LogWriter;
 use crate::metrics::Metrics;
 use crate::raft::{Entry, Payload};
-use crate::runtime::clock;
-use crate::state::Op;
 use crate::storage::DataDirectory;
 
 /// Time without writes after which the next mark is written early.

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use conclave_base::util::encoding;
 use serde::Serialize;
 
 use super::summary::LogSummary;
@@ -9,7 +10,6 @@ use crate::raft::encoded::{Encodable, Encoded};
 use crate::raft::{LogId, Payload, Vote};
 use crate::storage::codec;
 use crate::storage::log_facts::LogBounds;
-use crate::util::encoding;
 
 const VOTE: u32 = 0;
 const ENTRY: u32 = 1;

@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 
 use super::files::{FILE_BYTES, LogFile, LogFolder, SECTOR_BYTES};
@@ -15,7 +16,6 @@ use super::index::EntryIndex;
 use super::record::{LogRecord, MARK_BYTES, MarkSalt, SyncMark};
 use super::recovery::{self, FileUsage, LogCheck};
 use super::summary::LogSummary;
-use crate::runtime::clock;
 use crate::storage::SyncMonitor;
 
 /// Space that a group leaves for the next mark, and for the zeros that show an allocated file.

@@ -10,19 +10,18 @@ use std::{fs, io};
 const EXTENSION: &str = "cut";
 
 /// Returns the marker's path for a cut of `log` at `offset`.
-pub(crate) fn path_of(log: &Path, offset: u64) -> PathBuf {
+pub fn path_of(log: &Path, offset: u64) -> PathBuf {
     log.with_extension(format!("{offset}.{EXTENSION}"))
 }
 
-pub(crate) fn all_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+pub fn all_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
     let mut paths = paths.collect::<io::Result<Vec<_>>>()?;
     paths.retain(|path| path.extension().is_some_and(|it| it == EXTENSION));
     Ok(paths)
 }
 
-#[cfg(not(feature = "simulation"))]
-pub(crate) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
+pub fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     let markers = all_in(from)?;
     let mut names = markers.iter().filter_map(|it| it.file_name());
     names.try_for_each(|name| fs::write(to.join(name), []))

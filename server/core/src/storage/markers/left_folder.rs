@@ -4,9 +4,10 @@
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
+use conclave_base::platform::files;
+
 use super::moving::MOVING_FILE;
 use super::reset_record;
-use crate::platform::files;
 use crate::storage::HealingRecord;
 use crate::storage::directory::{DataDirectory, DirectoryError, IDENTITY_FILE, LOCK_FILE};
 use crate::storage::layout::LEFT;

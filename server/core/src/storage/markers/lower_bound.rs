@@ -8,10 +8,10 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use conclave_base::platform::files;
 use conclave_shared::MemberAddress;
 use serde::{Deserialize, Serialize};
 
-use crate::platform::files;
 use crate::raft::{LogId, NodeId, Vote};
 use crate::storage::log_facts::LogBounds;
 use crate::storage::{Identity, LogStore};
@@ -26,7 +26,7 @@ pub struct SyncedPosition {
     pub term: u64,
     pub commit_index: u64,
     /// The term of the entry at `commit_index`.
-    pub commit_term: u64,
+    pub(crate) commit_term: u64,
     /// The last entry if it is of `term`, else 0. Only a leader of a later term can remove it.
     pub last_index: u64,
 }

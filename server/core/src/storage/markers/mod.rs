@@ -2,12 +2,10 @@
 //! log was synced, a reset, a healing, a move, a suspension. `storage` lists their names.
 
 mod address;
-pub(crate) mod cut_marker;
+pub mod cut_marker;
 pub mod etcd_addresses;
-#[cfg(not(feature = "simulation"))]
 pub(super) mod former_member;
 pub(super) mod healing_record;
-#[cfg(not(feature = "simulation"))]
 pub(super) mod left_folder;
 pub(super) mod lower_bound;
 pub(super) mod moving;

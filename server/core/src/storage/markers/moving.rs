@@ -11,10 +11,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use conclave_base::platform::files;
 use serde::{Deserialize, Serialize};
 
 use super::{etcd_addresses, rival_cluster, secured_mark};
-use crate::platform::files;
 use crate::storage::ResetRecord;
 use crate::storage::directory::{
     DataDirectory, IDENTITY_FILE, SEEKING_FILE, rename_if_there, write_durably,

@@ -4,12 +4,12 @@
 use std::path::Path;
 use std::{fs, io};
 
+use conclave_base::platform::files;
+use conclave_base::util::shell::quoted_path;
 use serde::{Deserialize, Serialize};
 
 use super::moving::MOVING_FILE;
-use crate::platform::files;
 use crate::storage::directory::{IDENTITY_FILE, write_durably};
-use crate::util::shell::quoted_path;
 
 pub(in crate::storage) const FILE: &str = "reset.json";
 

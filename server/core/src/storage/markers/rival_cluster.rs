@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::{fs, io};
 
+use conclave_base::platform::files;
 use conclave_shared::MemberAddress;
 use serde::{Deserialize, Serialize};
 
-use crate::platform::files;
 use crate::storage::directory::write_durably;
 
 pub(in crate::storage) const FILE: &str = "suspended.json";

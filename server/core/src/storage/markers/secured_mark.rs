@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-use crate::platform::files;
+use conclave_base::platform::files;
 
 pub const FILE: &str = "certificate";
 const TEXT: &str = "# the data of a secured cluster\n";

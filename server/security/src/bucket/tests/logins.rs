@@ -186,6 +186,6 @@ fn the_named_metadata_service_of_a_machine_gives_the_credentials() {
         reply(socket, 200, "role");
     });
     let variable = format!("AWS_EC2_METADATA_SERVICE_ENDPOINT={}/", service.endpoint);
-    let bucket = guarded_bucket().client(&variable, watch(NO_STALL));
+    let bucket = super::client(&guarded_bucket(), &variable, watch(NO_STALL));
     assert_eq!(names(&bucket).unwrap(), ["a"]);
 }

@@ -3,15 +3,14 @@
 mod logins;
 mod retries;
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use conclave_test_support::scripted_s3::{BEGUN, ScriptedS3, reply, send};
 
 use super::settings::BucketSettings;
 use super::transfer::PART_BYTES;
@@ -22,7 +21,6 @@ const KEYS: &str =
     "AWS_ACCESS_KEY_ID=hidden1 AWS_SECRET_ACCESS_KEY=hidden2 AWS_SESSION_TOKEN=hidden3";
 const NO_STALL: Duration = Duration::from_secs(60);
 const SHORT_PAUSE: Duration = Duration::from_millis(1);
-pub(crate) const BEGUN: &str = "<Result><UploadId>up</UploadId></Result>";
 
 /// Returns the variables of a text such as `A=1 B=2`.
 pub(super) fn lookup(variables: &str) -> impl Fn(&str) -> Option<String> {
@@ -32,62 +30,20 @@ pub(super) fn lookup(variables: &str) -> impl Fn(&str) -> Option<String> {
     }
 }
 
-/// A server that passes the head of each request to a script, and then closes the connection.
-pub(crate) struct ScriptedS3 {
-    endpoint: String,
-    /// The first line and the body's length of each request.
-    pub(crate) requests: Arc<Mutex<Vec<(String, u64)>>>,
+fn client(server: &ScriptedS3, credentials: &str, watch: ProgressWatch) -> Bucket {
+    let variables = format!("{credentials} AWS_ENDPOINT_URL={}", server.endpoint);
+    let settings = BucketSettings::read("acme", &lookup(&variables)).unwrap();
+    let bucket = Bucket::with(settings, watch).unwrap();
+    bucket.with_first_pause(SHORT_PAUSE)
 }
 
-impl ScriptedS3 {
-    pub(crate) fn start(script: impl Fn(&str, &TcpStream) + Send + 'static) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let server = Self {
-            endpoint: format!("http://{}", listener.local_addr().unwrap()),
-            requests: Arc::default(),
-        };
-        let requests = server.requests.clone();
-        thread::spawn(move || {
-            for socket in listener.incoming().map(Result::unwrap) {
-                let (mut input, mut head) = (BufReader::new(&socket), String::new());
-                while input.read_line(&mut head).unwrap() > 2 {}
-                let mut lines = head.lines();
-                let first = lines.next().unwrap_or_default().to_owned();
-                let length = lines.find_map(|line| line.strip_prefix("content-length: "));
-                let mut body = input.take(length.map_or(0, |it| it.parse().unwrap()));
-                let bytes = io::copy(&mut body, &mut io::sink()).unwrap();
-                requests.lock().push((first, bytes));
-                script(&head, &socket);
-            }
-        });
-        server
-    }
-
-    fn client(&self, credentials: &str, watch: ProgressWatch) -> Bucket {
-        let variables = format!("{credentials} AWS_ENDPOINT_URL={}", self.endpoint);
-        let settings = BucketSettings::read("acme", &lookup(&variables)).unwrap();
-        let bucket = Bucket::with(settings, watch).unwrap();
-        bucket.with_first_pause(SHORT_PAUSE)
-    }
-
-    pub(crate) fn bucket(&self) -> Bucket {
-        self.client(KEYS, watch(NO_STALL))
-    }
+fn bucket_at(server: &ScriptedS3) -> Bucket {
+    client(server, KEYS, watch(NO_STALL))
 }
 
 fn watch(limit: Duration) -> ProgressWatch {
     let report = Arc::new(|| {});
     ProgressWatch { limit, report }
-}
-
-/// Sends a response that announces `length` bytes.
-fn send(mut socket: &TcpStream, status: u16, length: usize, body: &str) {
-    let head = format!("HTTP/1.1 {status} X\r\netag: \"e\"\r\ncontent-length: {length}\r\n\r\n");
-    socket.write_all((head + body).as_bytes()).unwrap();
-}
-
-pub(crate) fn reply(socket: &TcpStream, status: u16, body: &str) {
-    send(socket, status, body.len(), body);
 }
 
 fn prefix() -> BucketUrl {
@@ -119,7 +75,7 @@ fn a_listing_reads_every_page_whatever_the_foreign_names_are() {
         };
         reply(socket, 200, &body);
     });
-    assert_eq!(names(&server.bucket()).unwrap(), ["a", "b"]);
+    assert_eq!(names(&bucket_at(&server)).unwrap(), ["a", "b"]);
     assert_eq!(
         server.requests.lock()[0].0,
         "GET /acme?delimiter=%2F&list-type=2&prefix=prod%2F HTTP/1.1"
@@ -129,7 +85,7 @@ fn a_listing_reads_every_page_whatever_the_foreign_names_are() {
 #[test]
 fn a_web_page_is_no_empty_listing() {
     let server = ScriptedS3::start(|_, socket| reply(socket, 200, "<html></html>"));
-    let error = names(&server.bucket()).unwrap_err().to_string();
+    let error = names(&bucket_at(&server)).unwrap_err().to_string();
     assert!(error.ends_with("S3; check AWS_ENDPOINT_URL"), "{error}");
 }
 
@@ -181,7 +137,7 @@ fn each_refusal_has_its_own_message_without_the_echoed_credentials() {
                 &format!("<Error><Code>{code}</Code>{more}</Error>"),
             );
         });
-        let error = names(&server.bucket()).unwrap_err().to_string();
+        let error = names(&bucket_at(&server)).unwrap_err().to_string();
         assert!(error.starts_with("cannot list `s3://acme/prod/`: "));
         assert!(error.contains(expected), "{error}");
         assert!(error.contains("message: \"Why: *** GET /"), "{error}");
@@ -200,7 +156,9 @@ fn the_page_of_a_proxy_is_quoted_and_gets_a_fitting_remedy() {
         (404, "scheme, port and path"),
     ] {
         let server = ScriptedS3::start(move |_, socket| reply(socket, status, "<h1>No way</h1>"));
-        let error = server.bucket().put(&prefix().join("a"), "x").unwrap_err();
+        let error = bucket_at(&server)
+            .put(&prefix().join("a"), "x")
+            .unwrap_err();
         let error = error.to_string();
         assert!(error.contains(remedy), "{error}");
         assert!(error.ends_with("message: \"No way\""), "{error}");
@@ -213,7 +171,7 @@ fn a_cut_listing_without_a_token_is_no_whole_listing() {
         let more = format!("<IsTruncated>true</IsTruncated>{token}");
         let body = page(&["prod/a"], &more);
         let server = ScriptedS3::start(move |_, socket| reply(socket, 200, &body));
-        let error = names(&server.bucket()).unwrap_err().to_string();
+        let error = names(&bucket_at(&server)).unwrap_err().to_string();
         assert!(error.contains("has cut the listing short"), "{error}");
     }
 }
@@ -232,9 +190,9 @@ fn uploads_ask_for_the_encryption_that_a_policy_demands() {
             reply(socket, 403, "<Error><Code>AccessDenied</Code></Error>");
         });
         let url = prefix().join("a");
-        let error = server.bucket().put(&url, "x").unwrap_err().to_string();
+        let error = bucket_at(&server).put(&url, "x").unwrap_err().to_string();
         assert!(error.ends_with("AWS_SERVER_SIDE_ENCRYPTION"), "{error}");
-        let bucket = server.client(&format!("{KEYS} {variables}"), watch(NO_STALL));
+        let bucket = client(&server, &format!("{KEYS} {variables}"), watch(NO_STALL));
         bucket.put(&url, "x").unwrap();
         BucketUpload::begin(&bucket, &url, 0).unwrap();
     }
@@ -252,7 +210,7 @@ fn an_upload_has_equal_parts_and_can_fail_inside_a_success() {
         };
         reply(socket, 200, body);
     });
-    let mut upload = BucketUpload::begin(&server.bucket(), &prefix().join("a"), 0).unwrap();
+    let mut upload = BucketUpload::begin(&bucket_at(&server), &prefix().join("a"), 0).unwrap();
     let chunk = Bytes::from(vec![7; 3 << 20]);
     for _ in 0..6 {
         upload.write(chunk.clone()).unwrap();
@@ -277,7 +235,7 @@ fn an_upload_that_the_server_has_dropped_counts_as_aborted() {
         }
         reply(socket, 404, "<Error><Code>NoSuchUpload</Code></Error>");
     });
-    let mut upload = BucketUpload::begin(&server.bucket(), &prefix().join("a"), 0).unwrap();
+    let mut upload = BucketUpload::begin(&bucket_at(&server), &prefix().join("a"), 0).unwrap();
     upload.write(Bytes::from("x")).unwrap();
     let error = upload.complete().unwrap_err().to_string();
     assert!(error.contains("has dropped the upload"), "{error}");
@@ -288,7 +246,7 @@ fn an_upload_that_the_server_has_dropped_counts_as_aborted() {
 fn a_deletion_takes_one_plain_request_and_names_the_way_without_it() {
     let denied = "<Error><Code>AccessDenied</Code></Error>";
     let server = ScriptedS3::start(move |_, socket| reply(socket, 403, denied));
-    let error = server.bucket().delete(&prefix().join("a")).unwrap_err();
+    let error = bucket_at(&server).delete(&prefix().join("a")).unwrap_err();
     assert!(error.to_string().ends_with("-backup-keep all"), "{error}");
     assert_eq!(server.requests.lock()[0].0, "DELETE /acme/prod/a HTTP/1.1");
 }
@@ -300,7 +258,7 @@ fn a_cut_download_never_looks_like_the_end() {
             send(socket, 200, 10, "half");
         }
     });
-    let mut download = BucketDownload::begin(&server.bucket(), &prefix().join("a")).unwrap();
+    let mut download = BucketDownload::begin(&bucket_at(&server), &prefix().join("a")).unwrap();
     for _ in 0..2 {
         let error = download.read_to_end(&mut Vec::new()).unwrap_err();
         assert!(error.to_string().contains("was cut"), "{error}");
@@ -315,7 +273,7 @@ fn a_download_that_stalls_fails_without_a_retry() {
         // Returns when the client gives up.
         drop(socket.read_exact(&mut [0]));
     });
-    let bucket = server.client(KEYS, watch(Duration::from_secs(2)));
+    let bucket = client(&server, KEYS, watch(Duration::from_secs(2)));
     let mut download = BucketDownload::begin(&bucket, &prefix().join("a")).unwrap();
     let error = download.read_to_end(&mut Vec::new()).unwrap_err();
     assert!(error.to_string().contains("not responded"), "{error}");
@@ -343,7 +301,7 @@ fn only_time_without_progress_is_limited() {
         counted.fetch_add(1, Ordering::Relaxed);
     });
     let limit = LIMIT;
-    let bucket = server.client(KEYS, ProgressWatch { limit, report });
+    let bucket = client(&server, KEYS, ProgressWatch { limit, report });
     let mut download = BucketDownload::begin(&bucket, &prefix().join("a")).unwrap();
     assert_eq!(download.read_to_end(&mut Vec::new()).unwrap(), BYTES);
     assert!(reports.load(Ordering::Relaxed) > 2);

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_base::runtime::clock;
 
-use super::{BEGUN, ScriptedS3, names, page, prefix, reply, send};
+use super::{BEGUN, ScriptedS3, bucket_at, names, page, prefix, reply, send};
 use crate::bucket::{BucketDownload, BucketError, BucketUpload};
-use crate::runtime::clock;
 
 const OBJECT: &str = "0123456789abcdefghij";
 
@@ -37,14 +37,14 @@ fn send_two_bytes(head: &str, mut socket: &TcpStream, tag: &str) {
 }
 
 fn download(server: &ScriptedS3) -> io::Result<String> {
-    let mut download = BucketDownload::begin(&server.bucket(), &prefix().join("a")).unwrap();
+    let mut download = BucketDownload::begin(&bucket_at(server), &prefix().join("a")).unwrap();
     let mut text = String::new();
     download.read_to_string(&mut text)?;
     Ok(text)
 }
 
 fn upload(server: &ScriptedS3) -> Result<(), BucketError> {
-    let mut upload = BucketUpload::begin(&server.bucket(), &prefix().join("a"), 0)?;
+    let mut upload = BucketUpload::begin(&bucket_at(server), &prefix().join("a"), 0)?;
     upload.write(Bytes::from(OBJECT))?;
     upload.complete()
 }
@@ -57,7 +57,7 @@ fn each_pause_for_a_busy_server_is_twice_as_long() {
         1..=3 => reply(socket, 503, "<Error><Code>SlowDown</Code></Error>"),
         _ => reply(socket, 200, &page(&["prod/a"], "")),
     });
-    let (bucket, started) = (server.bucket().with_first_pause(PAUSE), clock::now());
+    let (bucket, started) = (bucket_at(&server).with_first_pause(PAUSE), clock::now());
     assert_eq!(names(&bucket).unwrap(), ["a"]);
     assert!(clock::since(started) >= PAUSE * (1 + 2 + 4 + 8));
 }

@@ -127,10 +127,10 @@ impl TreeCopy {
             Suite::Simulation => select_simulation(&self.copy, &mut cargo),
             Suite::Unit => {
                 // Optimising the unit tests takes longer than running them.
-                cargo.args([
-                    "--config",
-                    "profile.dev.package.conclave-server.opt-level=0",
-                ]);
+                for name in ["api", "commands", "core", "security", "server"] {
+                    let setting = format!("profile.dev.package.conclave-{name}.opt-level=0");
+                    cargo.args(["--config", &setting]);
+                }
                 cargo.args(["--locked", "--lib"]);
             }
         }

@@ -4,9 +4,15 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Response;
+use conclave_core::node::read::differences::{ComparedKey, RevisionComparison};
+use conclave_core::node::read::history::HistoryPoint;
+use conclave_core::node::read::listing::Cursor;
+use conclave_core::node::read::member_history::HistoryScope;
+use conclave_core::node::{Answer, ReadOptions};
 use conclave_shared::api::folders::{DiffPage, KeyDiff};
 use conclave_shared::plan::PlanAction;
 use conclave_shared::{ReadLevel, limits};
+use conclave_state::{Key, Record};
 use http::{StatusCode, Uri};
 
 use super::points;
@@ -15,13 +21,7 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::node::read::differences::{ComparedKey, RevisionComparison};
-use crate::node::read::history::HistoryPoint;
-use crate::node::read::listing::Cursor;
-use crate::node::read::member_history::HistoryScope;
-use crate::node::{Answer, ReadOptions};
 use crate::serving::Edge;
-use crate::state::{Key, Record};
 
 struct DiffQuery {
     prefix: String,

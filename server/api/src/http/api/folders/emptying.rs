@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
+use conclave_core::events::PastKeys;
 use conclave_shared::ErrorCode;
 use conclave_shared::api::folders::RollbackResult;
 use conclave_shared::plan::is_reserved;
+use conclave_state::StateView;
+use conclave_state::{Expiry, KeySource as _, Record, Span};
 
 use super::rollback_input::{RollbackInput, RollbackTarget};
-use crate::events::PastKeys;
 use crate::gateway::DataReader;
 use crate::http::api::deadlines::DeadlineClock;
 use crate::http::error::Failure;
-use crate::node::StateView;
-use crate::state::{Expiry, KeySource as _, Record, Span};
 
 /// Fails if the plan deletes keys, and leaves none but those that it skips.
 pub(super) async fn refuse_emptying(

@@ -11,8 +11,9 @@ mod rollback_quotas;
 mod rollback_rule;
 mod usage;
 
+use conclave_base::runtime;
+
 use crate::http::error::Failure;
-use crate::runtime;
 
 pub(crate) use diff::diff;
 pub(crate) use rollback::roll_back;

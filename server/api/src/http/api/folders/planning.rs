@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use conclave_core::events::RingEntry;
+use conclave_core::node::read::differences::{ComparedKey, RevisionComparison};
 use conclave_shared::api::folders::{PlannedKey, RollbackResult};
 use conclave_shared::plan::{self, Difference, PartRoom, PlanAction};
 use conclave_shared::{ErrorCode, limits};
+use conclave_state::StateView;
+use conclave_state::{Change, Key, KeyChange, KeyCondition, Put, TxnCommand, TxnCondition, TxnOp};
 
 use super::rollback_input::{RollbackInput, RollbackTarget};
 use super::rollback_quotas::RollbackSizes;
 use super::rollback_rule::{MaybeRecord, RollbackRule, difference, expires, revision_of};
 use super::{off_connection, points};
-use crate::events::RingEntry;
 use crate::gateway::{DataReader, Need};
 use crate::http::error::Failure;
-use crate::node::StateView;
-use crate::node::read::differences::{ComparedKey, RevisionComparison};
 use crate::serving::Edge;
-use crate::state::{Change, Key, KeyChange, KeyCondition, Put, TxnCommand, TxnCondition, TxnOp};
 
 /// Number of conflicting keys that an error's text names.
 const NAMED_KEYS: usize = 10;

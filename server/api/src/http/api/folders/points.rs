@@ -3,18 +3,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use conclave_base::runtime::clock;
+use conclave_core::events::Filter;
+use conclave_core::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
+use conclave_core::node::{Answer, ReadOptions, ServiceError};
 use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::{ErrorCode, ReadLevel, plan};
+use conclave_state::Span;
+use conclave_state::StateView;
 
-use crate::events::Filter;
 use crate::gateway::DataReader;
 use crate::http::api::history;
 use crate::http::error::Failure;
 use crate::http::request::params::{bounded, number};
-use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
-use crate::node::{Answer, ReadOptions, ServiceError, StateView};
-use crate::runtime::clock;
-use crate::state::Span;
 
 /// How far a client's or a leader's clock may be ahead of this node's.
 const CLOCK_DIFFERENCE_MS: u64 = 5 * 60 * 1_000;

@@ -2,8 +2,11 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_core::node::read::history::HistoryPoint;
+use conclave_core::node::{Answer, ReadOptions, WriteRequest};
 use conclave_shared::api::folders::RollbackResult;
 use conclave_shared::{ErrorCode, ReadLevel};
+use conclave_state::{Key, Op, Outcome, Rejection, SettledRequest, StoredOutcome, TxnCondition};
 use http::StatusCode;
 use http::request::Parts;
 
@@ -19,10 +22,7 @@ use crate::http::render;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions};
-use crate::node::read::history::HistoryPoint;
-use crate::node::{Answer, ReadOptions, WriteRequest};
 use crate::serving::{BudgetShare, Edge, RequestBudget};
-use crate::state::{Key, Op, Outcome, Rejection, SettledRequest, StoredOutcome, TxnCondition};
 
 /// The history stores no larger revision.
 const REVISION_BYTES: usize = 256 << 20;

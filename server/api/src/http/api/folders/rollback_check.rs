@@ -1,9 +1,13 @@
 //! Checks that a rollback has left its whole prefix as it was. The transaction has conditions only
 //! on the keys that it writes, and earlier parts are not protected at all.
 
+use conclave_core::node::ReadOptions;
+use conclave_core::node::read::differences::{ComparedKey, RevisionComparison};
+use conclave_core::node::read::history::HistoryPoint;
 use conclave_shared::api::folders::RollbackResult;
 use conclave_shared::plan::PlanAction;
 use conclave_shared::{ErrorCode, ReadLevel, limits};
+use conclave_state::Key;
 
 use super::planning::named_keys;
 use super::rollback_input::{RollbackInput, RollbackTarget};
@@ -11,11 +15,7 @@ use super::rollback_rule::{RollbackRule, expires, is_renewal};
 use super::{off_connection, points};
 use crate::gateway::DataReader;
 use crate::http::error::Failure;
-use crate::node::ReadOptions;
-use crate::node::read::differences::{ComparedKey, RevisionComparison};
-use crate::node::read::history::HistoryPoint;
 use crate::serving::Edge;
-use crate::state::Key;
 
 /// Returns the error for a finished rollback whose prefix has changes of other clients.
 pub(super) async fn find_clash(

@@ -1,15 +1,15 @@
 //! The checked body of `POST /api/rollback`.
 
+use conclave_base::util::units;
+use conclave_core::node::read::history::HistoryPoint;
 use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::api::folders::RollbackRequest;
+use conclave_state::{Guard, Key, KeyCondition, TxnCondition};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::points;
 use crate::http::error::Failure;
 use crate::http::request::{extract, json};
-use crate::node::read::history::HistoryPoint;
-use crate::state::{Guard, Key, KeyCondition, TxnCondition};
-use crate::util::units;
 
 const MAX_LOCKS: usize = 64;
 

@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use conclave_shared::ErrorCode;
 use conclave_shared::api::folders::RollbackResult;
+use conclave_state::StateView;
+use conclave_state::quota_plan::QuotaPlan;
+use conclave_state::{Key, State};
 
 use super::off_connection;
 use super::planning::RollbackPlan;
@@ -11,10 +14,7 @@ use super::rollback_input::{RollbackInput, RollbackTarget};
 use super::rollback_rule::MaybeRecord;
 use crate::gateway::{DataReader, quota_info};
 use crate::http::error::Failure;
-use crate::node::StateView;
-use crate::quota_plan::QuotaPlan;
 use crate::serving::Edge;
-use crate::state::{Key, State};
 
 /// The writes of all parts, without their values.
 pub(super) struct RollbackSizes {

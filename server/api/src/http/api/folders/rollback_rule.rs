@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use conclave_shared::plan::{Difference, PlanAction, PlanRecord as _, is_reserved};
+use conclave_state::{Lifetime, Record, State};
 
 use crate::gateway::DataReader;
 use crate::http::api::deadlines::{DeadlineClock, has_ttl};
 use crate::http::error::Failure;
-use crate::state::{Lifetime, Record, State};
 
 /// A restored deadline is late by the time of its write, and log time advances in ticks.
 const SAME_DEADLINE_MS: u64 = 2_000;

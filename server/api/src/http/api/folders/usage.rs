@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
+use conclave_core::node::Answer;
 use conclave_shared::api::folders::{FolderUsage, KeyUsage, Usage};
 use conclave_shared::limits;
+use conclave_state::Key;
+use conclave_state::StateView;
 use http::{StatusCode, Uri};
 
 use super::off_connection;
@@ -15,9 +18,7 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, bounded};
-use crate::node::{Answer, StateView};
 use crate::serving::Edge;
-use crate::state::Key;
 
 /// Number of keys that are counted before other requests get their turn.
 const KEYS_PER_TURN: usize = 50_000;

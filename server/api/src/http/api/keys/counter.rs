@@ -2,7 +2,9 @@
 
 use axum::body::Body;
 use axum::response::Response;
+use conclave_core::node::Answer;
 use conclave_shared::api::keys::CounterResult;
+use conclave_state::{Key, Op, Outcome};
 use http::request::Parts;
 use http::{Method, StatusCode};
 
@@ -12,9 +14,7 @@ use crate::http::render;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions};
-use crate::node::Answer;
 use crate::serving::Edge;
-use crate::state::{Key, Op, Outcome};
 
 pub(super) async fn add(
     edge: &Edge,

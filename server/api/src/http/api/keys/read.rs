@@ -2,6 +2,7 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_state::Key;
 use http::{HeaderMap, StatusCode};
 
 use crate::gateway::ReadNeed;
@@ -12,7 +13,6 @@ use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::serving::Edge;
-use crate::state::Key;
 
 /// `GET|HEAD /api/keys/{key}`, or `?key=`. Lists keys if no key is given.
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {

@@ -2,8 +2,11 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use conclave_base::runtime;
+use conclave_core::node::{ReadOptions, RevisionList};
 use conclave_shared::api::keys::{KeyDeleted, PrefixDeleted};
 use conclave_shared::{ReadLevel, WriteResult, limits};
+use conclave_state::{Key, Op, Outcome, Put, TextKey, listing};
 use http::StatusCode;
 use http::request::Parts;
 
@@ -15,10 +18,7 @@ use crate::http::render;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, number};
 use crate::http::request::{body, conditions, form};
-use crate::node::{ReadOptions, RevisionList};
-use crate::runtime;
 use crate::serving::Edge;
-use crate::state::{Key, Op, Outcome, Put, TextKey, listing};
 
 /// `PUT|POST /api/keys/{key}`.
 pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use conclave_core::node::{Answer, AnswerMeta};
+use conclave_state::StateView;
+use conclave_state::{Key, KeySource};
 use futures::stream;
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
@@ -13,8 +16,6 @@ use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use super::{CHUNK_BYTES, Query};
 use crate::http::render::envelope_ref;
 use crate::http::{headers, json_text};
-use crate::node::{Answer, AnswerMeta, StateView};
-use crate::state::{Key, KeySource};
 
 pub(super) fn accepts_lines(headers: &HeaderMap) -> bool {
     let accepts = headers

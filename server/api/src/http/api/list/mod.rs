@@ -12,7 +12,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::response::Response;
+use conclave_base::runtime::{self, clock};
+use conclave_core::node::read::listing::Cursor;
+use conclave_core::node::{Answer, AnswerMeta, ReadOptions, ServiceError};
 use conclave_shared::{ErrorCode, Folder, KeyPage, ReadLevel, limits};
+use conclave_state::StateView;
+use conclave_state::listing::{self, ListEntry, Listing, Page};
+use conclave_state::{Key, KeySource};
 use http::header::LINK;
 use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -23,12 +29,7 @@ use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::{Params, bounded};
-use crate::node::read::listing::Cursor;
-use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
-use crate::runtime::{self, clock};
 use crate::serving::Edge;
-use crate::state::listing::{self, ListEntry, Listing, Page};
-use crate::state::{Key, KeySource};
 use lines::{accepts_lines, stream_lines};
 
 /// Maximum size of the keys and values in one page, in bytes.
@@ -440,10 +441,10 @@ fn page_response(
 #[cfg(test)]
 mod tests {
     use conclave_shared::{Folder, KeyPage};
+    use conclave_state::State;
 
     use super::*;
     use crate::http::render::tests::{meta, record};
-    use crate::state::State;
 
     fn render_page(
         view: &StateView,

@@ -2,6 +2,10 @@
 
 use axum::body::Body;
 use axum::response::Response;
+use conclave_core::node::read::history::HistoryPoint;
+use conclave_core::node::read::member_history::HistoryScope;
+use conclave_core::node::{Answer, ReadOptions};
+use conclave_state::Span;
 use futures::future::ready;
 use futures::{StreamExt as _, stream};
 
@@ -11,11 +15,7 @@ use crate::gateway::{GatewayError, ReadNeed};
 use crate::http::api::history;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
-use crate::node::read::history::HistoryPoint;
-use crate::node::read::member_history::HistoryScope;
-use crate::node::{Answer, ReadOptions};
 use crate::serving::Edge;
-use crate::state::Span;
 
 /// Returns the point in the history that a request lists; `None` for the present.
 pub(super) fn point(

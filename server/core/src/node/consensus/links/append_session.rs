@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use futures::future::{BoxFuture, OptionFuture};
 use futures::{SinkExt, Stream, StreamExt};
 use parking_lot::Mutex;
@@ -12,7 +13,6 @@ use tokio::sync::Semaphore;
 
 use super::{AppendReplies, AppendReply, AppendRequest, AppendSink, RpcError, broken, unreachable};
 use crate::node::consensus::QueuedProposals;
-use crate::runtime::{self, clock};
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
@@ -95,7 +95,7 @@ async fn send_appends(
 }
 
 /// One append connection. Sends only while openraft polls for a reply, in the same task.
-pub(crate) struct AppendSession {
+pub struct AppendSession {
     replies: AppendReplies,
     /// `None` when everything was sent.
     sender: Option<BoxFuture<'static, ()>>,
@@ -104,7 +104,7 @@ pub(crate) struct AppendSession {
 }
 
 impl AppendSession {
-    pub(crate) fn new(
+    pub fn new(
         input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
         sink: AppendSink,
         replies: AppendReplies,
@@ -122,7 +122,7 @@ impl AppendSession {
     }
 
     /// Returns the replies, which end after the first error or refusal.
-    pub(crate) fn into_replies(self) -> impl Stream<Item = Result<AppendReply, RpcError>> {
+    pub fn into_replies(self) -> impl Stream<Item = Result<AppendReply, RpcError>> {
         futures::stream::unfold(Some(self), |session| async { session?.next().await })
     }
 

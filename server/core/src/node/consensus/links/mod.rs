@@ -24,11 +24,9 @@ use super::Consensus;
 use crate::raft::{Member, NodeId, TypeConfig, Vote};
 use crate::storage::Snapshot;
 
-#[cfg(test)]
-pub(crate) use append_session::AppendSession;
-pub use append_session::PendingAppends;
+pub use append_session::{AppendSession, PendingAppends};
 pub(super) use rules::RaftNetwork;
-pub use slow_appends::SlowAppends;
+pub(crate) use slow_appends::SlowAppends;
 
 /// Log entries for a member, or a heartbeat.
 pub type AppendRequest = AppendEntriesRequest<TypeConfig>;

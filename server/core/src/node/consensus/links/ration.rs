@@ -69,8 +69,9 @@ impl Ration {
 
 #[cfg(test)]
 mod tests {
+    use conclave_base::runtime::clock;
+
     use super::*;
-    use crate::runtime::clock;
 
     #[test]
     fn only_a_refused_single_entry_causes_a_pause_and_accepted_requests_end_the_ration() {

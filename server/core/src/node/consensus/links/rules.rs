@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::{self, clock};
 use futures::{Stream, StreamExt, stream};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
@@ -23,7 +24,6 @@ use super::ration::{Ration, command_bytes};
 use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
 use crate::node::Consensus;
 use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
-use crate::runtime::{self, clock};
 use crate::storage::{Snapshot, SnapshotFile};
 
 /// Longest wait for the reply to a heartbeat, in leases. openraft accepts a late reply, and sends no

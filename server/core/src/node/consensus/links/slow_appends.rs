@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_base::runtime::clock;
 use parking_lot::Mutex;
 
 use crate::raft::NodeId;
-use crate::runtime::clock;
 
 /// How long a report of progress counts. It covers several checks of a connection.
 const RECENT: Duration = Duration::from_secs(1);

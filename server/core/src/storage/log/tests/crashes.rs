@@ -1,6 +1,6 @@
 //! After a kill or a power cut at any step, the log opens with all that was acknowledged.
 
-use conclave_random::rounds;
+use conclave_test_support::rounds;
 
 use super::disk::{DiskCall, IS_NEARLY_FULL, ModelDisk, calls_of, drop_syncs_of};
 use super::*;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::Location;
 use std::path::Path;
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 
 use super::FolderImage;
 use super::sync_sites::SyncSite;

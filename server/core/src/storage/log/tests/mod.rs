@@ -6,7 +6,6 @@ mod crashes;
 mod damage;
 pub(super) mod disk;
 mod old_files;
-#[cfg(not(feature = "simulation"))]
 mod salvage;
 mod sync_sites;
 mod threads;
@@ -15,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
-use conclave_random::Random;
+use conclave_test_support::Random;
 use tempfile::TempDir;
 
 use super::files::LogFolder;

@@ -3,16 +3,17 @@
 
 use std::ops::Range;
 
+use conclave_state::{Command, Op, RequestId};
+
 use super::*;
 use crate::raft::{LogId, Payload};
-use crate::state::{Command, Op, RequestId};
 use crate::storage::log_facts::LogBounds;
 
 /// The bytes of each entry's record.
 const ENTRY_BYTES: usize = 50;
 
 fn recorded(name: &str) -> FolderImage {
-    let logs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/raft-log");
+    let logs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/raft-log");
     image_of(&logs.join(name))
 }
 

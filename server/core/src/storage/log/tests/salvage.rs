@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use conclave_random::rounds;
+use conclave_test_support::rounds;
 
 use super::*;
 use crate::storage::log::cut_at_damage;

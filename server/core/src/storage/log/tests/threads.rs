@@ -3,11 +3,11 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
+use conclave_base::runtime;
 use openraft::storage::IOFlushed;
 
 use super::*;
 use crate::metrics::Metrics;
-use crate::runtime;
 use crate::storage::log::files::name_of;
 use crate::storage::log::torn_end::used_length;
 use crate::storage::{MemoryLog, Wal};

@@ -1,11 +1,7 @@
-//! The random number generator of all tests, with their seeds and their numbers of rounds.
-//!
-//! A seed gives the same numbers on every machine, and after every update of a dependency.
+//! The random number generator of all tests. A seed gives the same numbers on every machine, and after
+//! every update of a dependency.
 
-pub mod fuzzing;
-mod settings;
-
-pub use settings::{SEED, by_tier, fresh_seed, rounds, seed, seeds};
+use crate::seed;
 
 /// `SplitMix64` (Steele, Lea and Flood 2014): enough for test data, never for secrets.
 #[derive(Debug, Clone)]
