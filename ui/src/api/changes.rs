@@ -14,15 +14,15 @@ use crate::{
         failure::ApiError,
         load::LoadState,
         news::{Interest, LiveEvent},
-        schedule::RETRY_MS,
+        schedule::RETRY_DELAY_MS,
     },
 };
 
 /// Minimum interval between updates of the page, milliseconds.
-const TOGETHER_MS: u32 = 100;
+const UPDATE_INTERVAL_MS: u32 = 100;
 /// Events of a first request, and of those that complete a large revision.
-const PAGE: usize = 200;
-const LARGE_PAGE: usize = 1_000;
+const PAGE_EVENTS: usize = 200;
+const LARGE_PAGE_EVENTS: usize = 1_000;
 
 /// The changes that match a filter. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
@@ -59,7 +59,7 @@ impl ChangeFeed {
                 .write_untracked()
                 .append(matching.cloned().collect(), now_ms);
             if !std::mem::replace(&mut *is_due.write_value(), true) {
-                after(TOGETHER_MS, move || {
+                after(UPDATE_INTERVAL_MS, move || {
                     is_due.set_value(false);
                     feed.log.notify();
                 });
@@ -100,7 +100,7 @@ impl ChangeFeed {
 
     /// Loads the next older revisions, if there are any and they fit.
     pub(crate) fn load_older(self) {
-        self.load_older_by(PAGE);
+        self.load_older_by(PAGE_EVENTS);
     }
 
     /// As [`Self::load_older`], with about this many events, at most 1,000.
@@ -121,7 +121,7 @@ impl ChangeFeed {
             self.failure.set(failure);
             self.is_loading.set(false);
             if must_retry {
-                pause(RETRY_MS).await;
+                pause(RETRY_DELAY_MS).await;
                 until_visible().await;
                 if self.failure.read_untracked().is_some() {
                     self.load_older_by(count);
@@ -136,8 +136,8 @@ impl ChangeFeed {
         let filter = self.filter.get_untracked();
         let cursor = Live::from_context().subscription.get_untracked();
         loop {
-            let limit = if events.len() > PAGE || filter.client() != filter.by {
-                LARGE_PAGE
+            let limit = if events.len() > PAGE_EVENTS || filter.client() != filter.by {
+                LARGE_PAGE_EVENTS
             } else {
                 count
             };
@@ -189,7 +189,11 @@ impl ChangeFeed {
         };
         let (mut events, mut before) = (Vec::new(), Some((revision + 1).to_string()));
         while before.is_some() {
-            let limit = if events.is_empty() { PAGE } else { LARGE_PAGE };
+            let limit = if events.is_empty() {
+                PAGE_EVENTS
+            } else {
+                LARGE_PAGE_EVENTS
+            };
             let target = Self::target(&RowFilter::default(), revision, before.as_deref(), limit);
             let page = read_page(&target).await?;
             let all = page.events.into_iter().map(LiveEvent::from);

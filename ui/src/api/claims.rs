@@ -26,9 +26,9 @@ use crate::{
 };
 
 /// The timer interval, in milliseconds.
-const TICK_MS: u64 = 200;
+const TICK_INTERVAL_MS: u64 = 200;
 /// Number of claims at which the ended ones are removed from the list.
-const MOST: usize = 32;
+const PRUNE_AT_CLAIMS: usize = 32;
 
 /// The tab's claims. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +48,7 @@ impl Claims {
             clock: StoredValue::new_local(Rc::default()),
         };
         provide_context(claims);
-        every(TICK_MS, move || claims.tick());
+        every(TICK_INTERVAL_MS, move || claims.tick());
         live.on_news(move |batch| claims.apply_events(batch));
         let shown = move |_| claims.tick();
         listen(&document(), "visibilitychange", Box::new(shown));
@@ -92,7 +92,7 @@ impl Claims {
         hold.limit = limit;
         self.all.update(|all| {
             all.retain(|hold| hold.is_open() || hold.name != name);
-            if all.len() == MOST {
+            if all.len() == PRUNE_AT_CLAIMS {
                 all.retain(TabClaim::is_open);
             }
             all.push(hold);

@@ -15,15 +15,15 @@ use crate::model::{
 };
 
 /// Entries of a page, and the pages that are searched: of leases, and of each prefix.
-const PAGE: usize = 1_000;
-const PAGES: usize = 2;
+const PAGE_ENTRIES: usize = 1_000;
+const MAX_PAGES: usize = 2;
 /// A page has only the first keys of a lease. This many leases are also read one by one, if they
-/// have no more keys than `LEASE_KEYS`.
-const WHOLE_LEASES: usize = 20;
-const LEASE_KEYS: u64 = 200;
-const QUEUES: usize = 50;
+/// have no more keys than `MAX_LEASE_KEYS`.
+const MAX_WHOLE_LEASES: usize = 20;
+const MAX_LEASE_KEYS: u64 = 200;
+const MAX_QUEUES: usize = 50;
 /// The values of a queue are read if they have at most this many bytes together.
-const VALUE_BYTES: u64 = 64 << 10;
+const MAX_VALUE_BYTES: u64 = 64 << 10;
 
 #[derive(Default)]
 struct QueueSearch {
@@ -72,21 +72,23 @@ impl QueueSearch {
             && let Err(at) = self.folders.binary_search(&folder)
         {
             self.folders.insert(at, folder);
-            self.found.is_cut |= self.folders.len() > QUEUES;
-            self.folders.truncate(QUEUES);
+            self.found.is_cut |= self.folders.len() > MAX_QUEUES;
+            self.folders.truncate(MAX_QUEUES);
         }
     }
 
     /// Returns true if it has seen all keys of all leases.
     async fn scan_leases(&mut self) -> Result<bool, ApiError> {
         let (mut start, mut whole, mut is_complete) = (String::new(), 0, true);
-        for _ in 0..PAGES {
-            let page = leases::page(&start, PAGE).await?;
+        for _ in 0..MAX_PAGES {
+            let page = leases::page(&start, PAGE_ENTRIES).await?;
             self.count(page.leases.len());
             for lease in page.leases {
                 let mut ids = key_id::of_lease(&lease);
                 if (ids.len() as u64) < lease.key_count {
-                    if lease.keys.is_some() && lease.key_count <= LEASE_KEYS && whole < WHOLE_LEASES
+                    if lease.keys.is_some()
+                        && lease.key_count <= MAX_LEASE_KEYS
+                        && whole < MAX_WHOLE_LEASES
                     {
                         whole += 1;
                         ids = leases::lease(&lease.id)
@@ -113,8 +115,10 @@ impl QueueSearch {
 
     async fn scan_keys(&mut self, prefix: &str) -> Result<(), ApiError> {
         let mut start = String::new();
-        for _ in 0..PAGES {
-            let page = self.page(prefix, &start, PAGE, "&keys=true").await?;
+        for _ in 0..MAX_PAGES {
+            let page = self
+                .page(prefix, &start, PAGE_ENTRIES, "&keys=true")
+                .await?;
             for record in &page.keys {
                 start = key_id::of_record(record);
                 self.consider(&start, record.lease.as_deref().unwrap_or_default());
@@ -129,14 +133,16 @@ impl QueueSearch {
     }
 
     async fn read_queue(&mut self, folder: String) -> Result<(), ApiError> {
-        let mut page = self.page(&folder, &folder, PAGE, "&keys=true").await?;
+        let mut page = self
+            .page(&folder, &folder, PAGE_ENTRIES, "&keys=true")
+            .await?;
         let bytes: u64 = page.keys.iter().filter_map(|it| it.value_bytes).sum();
         if page.next.is_some() {
             page.keys.clear();
-        } else if (1..=VALUE_BYTES).contains(&bytes) {
+        } else if (1..=MAX_VALUE_BYTES).contains(&bytes) {
             // The limit leaves room for clients that have joined meanwhile.
             let with_values = self
-                .page(&folder, &folder, PAGE.min(page.keys.len() + 10), "")
+                .page(&folder, &folder, PAGE_ENTRIES.min(page.keys.len() + 10), "")
                 .await?;
             if with_values.next.is_none() {
                 page = with_values;

@@ -21,7 +21,7 @@ use crate::model::{
     events::row::author,
     failure::ApiError,
     folder::{
-        compare::{ChangesSince, LISTED},
+        compare::{ChangesSince, PAGE_DIFFERENCES},
         names::folder_of,
         rows::{FolderKey, FolderPage, unread_runs},
         timeline::FolderTimeline,
@@ -31,25 +31,25 @@ use crate::model::{
 };
 
 /// Bars of a chart.
-const BARS: usize = 8;
+const MAX_BARS: usize = 8;
 /// Names that are listed for one page, to find the subfolders among them.
-const NAMES: usize = 200;
+const PAGE_NAMES: usize = 200;
 /// Events of a first request to the history, and of the following ones.
-const FIRST_EVENTS: usize = 200;
-const EVENTS: usize = 1_000;
+const FIRST_PAGE_EVENTS: usize = 200;
+const PAGE_EVENTS: usize = 1_000;
 /// Most requests for a time line or a diff, and for the authors of a page of keys.
-const REQUESTS: usize = 40;
-const AUTHOR_REQUESTS: usize = 8;
+const MAX_REQUESTS: usize = 40;
+const MAX_AUTHOR_REQUESTS: usize = 8;
 /// Events that such a request asks for, for each key without an author.
 const EVENTS_PER_AUTHOR: usize = 4;
 /// A diff ends after the response that exceeds this total.
-const DIFF_BYTES: usize = 4 << 20;
+const MAX_DIFF_BYTES: usize = 4 << 20;
 /// Largest folder that is exported. The file is held in memory.
-const EXPORT_BYTES: u64 = 64 << 20;
-const EXPORT_MS: u32 = 120_000;
+const MAX_EXPORT_BYTES: u64 = 64 << 20;
+const EXPORT_TIMEOUT_MS: u32 = 120_000;
 
 pub(crate) async fn usage(folder: &str) -> Result<Usage, ApiError> {
-    read_current(&format!("/api/usage?stale&limit={BARS}"), folder)
+    read_current(&format!("/api/usage?stale&limit={MAX_BARS}"), folder)
         .await?
         .json()
 }
@@ -90,7 +90,7 @@ pub(crate) async fn page(
     known: Option<&FolderPage>,
 ) -> Result<FolderPage, ApiError> {
     let limited = |limit: usize| format!("delimiter={}&limit={limit}", escape(delimiter));
-    let listing = list(folder, start, &(limited(NAMES) + "&keys=true")).await?;
+    let listing = list(folder, start, &(limited(PAGE_NAMES) + "&keys=true")).await?;
     let known = known.map_or(&[][..], |it| &it.keys);
     let mut page = FolderPage::of(&listing, listed, known);
     let keys = &mut page.keys;
@@ -119,7 +119,7 @@ pub(crate) async fn page(
 /// Looks up who wrote the `missing` revisions, whose records do not say.
 /// Rows that get no author here look it up one by one.
 async fn add_authors(folder: &str, keys: &mut [FolderKey], mut missing: Vec<u64>) {
-    for _ in 0..AUTHOR_REQUESTS {
+    for _ in 0..MAX_AUTHOR_REQUESTS {
         let Some(&newest) = missing.iter().max() else {
             break;
         };
@@ -165,8 +165,12 @@ pub(crate) async fn timeline(
         folds,
         ..FolderTimeline::default()
     };
-    for request in 0..REQUESTS {
-        let limit = if request == 0 { FIRST_EVENTS } else { EVENTS };
+    for request in 0..MAX_REQUESTS {
+        let limit = if request == 0 {
+            FIRST_PAGE_EVENTS
+        } else {
+            PAGE_EVENTS
+        };
         let page = history(folder, timeline.next.as_deref(), limit).await?;
         if timeline.add(page, known) {
             return Ok(timeline);
@@ -184,11 +188,11 @@ pub(crate) async fn changes_since(
 ) -> Result<ChangesSince, ApiError> {
     let (mut changes, mut cursor, mut bytes) = (ChangesSince::default(), String::new(), 0);
     let to = to.map(|it| format!("&to={it}")).unwrap_or_default();
-    for _ in 0..REQUESTS {
+    for _ in 0..MAX_REQUESTS {
         let target = format!(
             "/api/diff?from={}{to}&limit={}{cursor}",
             escape(point),
-            LISTED - changes.keys.len()
+            PAGE_DIFFERENCES - changes.keys.len()
         );
         let read = |level| read_current(&format!("{target}{level}"), folder);
         let reply = read_history(read, |_| false).await?;
@@ -200,7 +204,7 @@ pub(crate) async fn changes_since(
             .extend(page.keys.into_iter().map(|it| Arc::new(it.into())));
         let Some(next) = page
             .next
-            .filter(|_| changes.keys.len() < LISTED && bytes < DIFF_BYTES)
+            .filter(|_| changes.keys.len() < PAGE_DIFFERENCES && bytes < MAX_DIFF_BYTES)
         else {
             break;
         };
@@ -211,7 +215,7 @@ pub(crate) async fn changes_since(
 
 /// Returns the folder at one revision, as `conclave export` prints it. If keys are `chosen`, only those.
 pub(crate) async fn export(folder: &str, chosen: &BTreeSet<String>) -> Result<Vec<u8>, ApiError> {
-    if usage(folder).await?.bytes > EXPORT_BYTES {
+    if usage(folder).await?.bytes > MAX_EXPORT_BYTES {
         return Err(ApiError::NotAllowed(
             "The dashboard exports at most 64 MiB. Use the command conclave export.".to_owned(),
         ));
@@ -219,7 +223,7 @@ pub(crate) async fn export(folder: &str, chosen: &BTreeSet<String>) -> Result<Ve
     let reply = read_current_as("/api/keys?stale", folder, |request| {
         request
             .header("accept", "application/x-ndjson")
-            .timeout(EXPORT_MS)
+            .timeout(EXPORT_TIMEOUT_MS)
     });
     let is_wanted = |line: &&[u8]| {
         chosen.is_empty()

@@ -14,13 +14,13 @@ use crate::{
         connection::StreamStatus,
         live::{
             recovery::{HealthSample, Recovery},
-            trouble::{ELECTION_MS, PageView, caught_up, copy_age_ms, is_lost},
+            trouble::{MAX_ELECTION_MS, PageView, caught_up, copy_age_ms, is_lost},
         },
     },
 };
 
 /// Interval between probes of a member during trouble, milliseconds.
-const PROBE_EVERY_MS: u64 = 1_000;
+const PROBE_INTERVAL_MS: u64 = 1_000;
 
 /// The health of the cluster as this page sees it. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +63,7 @@ impl Health {
                 || live.diagnosis.read().is_some()
         });
         let is_electing = Memo::new(move |_| {
-            let is_recent = |since| live.now.get() < since + ELECTION_MS;
+            let is_recent = |since| live.now.get() < since + MAX_ELECTION_MS;
             times.get().0.is_some_and(is_recent) && live.connection.get() == StreamStatus::Live
         });
         let health = Self {
@@ -95,7 +95,7 @@ impl Health {
                 probes
                     .all
                     .update(|all| all.retain(|_, probe| probe.status().is_none()));
-                probes.follow(PROBE_EVERY_MS, health.is_stale);
+                probes.follow(PROBE_INTERVAL_MS, health.is_stale);
             }
         });
         Effect::new(move |last: Option<Recovery>| {

@@ -15,14 +15,14 @@ use crate::{
 };
 
 /// Size of a folder's first page: fills any viewport and loads quickly.
-const FIRST_ENTRIES: usize = 500;
+const FIRST_PAGE_ENTRIES: usize = 500;
 /// Size of later pages: the node's maximum.
-const ENTRIES: usize = 1_000;
+const PAGE_ENTRIES: usize = 1_000;
 /// Longest wait for the page's first contact with a node, and the interval of the checks, in milliseconds.
-const CONTACT_MS: u32 = 3_000;
-const CHECK_MS: u32 = 10;
+const CONTACT_TIMEOUT_MS: u32 = 3_000;
+const CHECK_INTERVAL_MS: u32 = 10;
 /// Further requests after a node was behind. A load balancer gives each to another node.
-const RETRIES: usize = 2;
+const MAX_RETRIES: usize = 2;
 
 /// Reads JSON about a prefix from a state that is not older than the event stream. Behind a load
 /// balancer, the answering node may lack changes that the stream will never deliver again.
@@ -47,7 +47,7 @@ pub(super) fn read_current_as(
             escape(&prefix)
         );
         let send = || prepare(FetchRequest::get(target.clone())).send();
-        for _ in 0..RETRIES {
+        for _ in 0..MAX_RETRIES {
             match send().await {
                 Err(error) if error.code() == Some(ErrorCode::NotCaughtUp) => {}
                 result => return result,
@@ -61,22 +61,22 @@ pub(super) fn read_current_as(
 pub(super) async fn stream_revision() -> Result<u64, ApiError> {
     // A resource that is still loading has no context after its screen was left.
     if let Some(live) = use_context::<Live>() {
-        for _ in 0..CONTACT_MS / CHECK_MS {
+        for _ in 0..CONTACT_TIMEOUT_MS / CHECK_INTERVAL_MS {
             if let Some(revision) = live.cursor() {
                 return Ok(revision);
             }
-            pause(CHECK_MS).await;
+            pause(CHECK_INTERVAL_MS).await;
         }
     }
-    Err(ApiError::TimedOut(CONTACT_MS))
+    Err(ApiError::TimedOut(CONTACT_TIMEOUT_MS))
 }
 
 /// Reads one page of a folder from the serving node's local state, which needs no leader.
 pub(crate) async fn page(request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
     let (limit, count) = if request.is_first {
-        (FIRST_ENTRIES, "&count=true")
+        (FIRST_PAGE_ENTRIES, "&count=true")
     } else {
-        (ENTRIES, "")
+        (PAGE_ENTRIES, "")
     };
     let (delimiter, start) = (
         escape(delimiter),

@@ -10,7 +10,7 @@ use leptos::prelude::GetUntracked;
 use super::{Login, http::FetchRequest, keys::read_current, write::ApiWrite};
 use crate::model::{access::ListedNames, address::escape, failure::ApiError, key_id};
 
-const READ_MS: u32 = 3_000;
+const READ_TIMEOUT_MS: u32 = 3_000;
 
 /// Reads the page that begins with the id `start`, or the first page if that is empty.
 pub(crate) async fn page(start: &str, limit: usize) -> Result<LeaseList, ApiError> {
@@ -20,7 +20,10 @@ pub(crate) async fn page(start: &str, limit: usize) -> Result<LeaseList, ApiErro
         format!("&start={}", escape(start))
     };
     let target = format!("/api/leases?level=stale&limit={limit}{start}");
-    FetchRequest::get(target).timeout(READ_MS).json().await
+    FetchRequest::get(target)
+        .timeout(READ_TIMEOUT_MS)
+        .json()
+        .await
 }
 
 /// Reads one lease with all its keys; `None` if there is no such lease.
@@ -43,7 +46,7 @@ pub(crate) struct LeasedKeys {
 
 /// Finds keys under leases that have `text` in their names, with one request for each prefix of the token.
 pub(crate) async fn find_keys(text: &str) -> Result<LeasedKeys, ApiError> {
-    const LISTED: usize = 100;
+    const MAX_LISTED: usize = 100;
     let token = Login::of_tab().token.get_untracked();
     let prefixes = token.map_or_else(|| vec![String::new()], |it| it.prefixes(ListedNames::Keys));
     let target = format!(
@@ -58,8 +61,8 @@ pub(crate) async fn find_keys(text: &str) -> Result<LeasedKeys, ApiError> {
             .iter()
             .filter_map(|it| Some((key_id::of_record(it), it.lease.clone()?)));
         found.keys.extend(leased);
-        found.is_cut |= page.next_start.is_some() || found.keys.len() > LISTED;
-        found.keys.truncate(LISTED);
+        found.is_cut |= page.next_start.is_some() || found.keys.len() > MAX_LISTED;
+        found.keys.truncate(MAX_LISTED);
     }
     Ok(found)
 }

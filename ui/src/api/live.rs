@@ -31,10 +31,10 @@ use crate::{
 };
 
 /// Timer interval, in milliseconds.
-const TICK_MS: u64 = 250;
+const TICK_INTERVAL_MS: u64 = 250;
 /// Time without contact after which the page shows that time, in milliseconds. A heartbeat is due
 /// every second.
-const SILENT_FROM_MS: f64 = 2_000.0;
+const NOTABLE_SILENCE_MS: f64 = 2_000.0;
 /// Pause between two requests for the status while there is no stream, in milliseconds.
 const POLL_PAUSE_MS: f64 = 1_000.0;
 
@@ -139,7 +139,7 @@ impl Live {
         provide_context(live);
         live.follow_the_browser();
         Effect::new(move || live.connect_with_token());
-        every(TICK_MS, move || live.tick());
+        every(TICK_INTERVAL_MS, move || live.tick());
         live
     }
 
@@ -334,7 +334,11 @@ impl Live {
             inner.resume.tick(now, chance());
             (now - inner.resume.last_contact_ms(), now + inner.clock_ms)
         });
-        let silence = if silent < SILENT_FROM_MS { 0.0 } else { silent };
+        let silence = if silent < NOTABLE_SILENCE_MS {
+            0.0
+        } else {
+            silent
+        };
         set_second(self.silence, silence);
         if self.status.with_untracked(Option::is_some) {
             set_second(self.now, clock);

@@ -15,16 +15,16 @@ use super::{Live, http::FetchRequest, same_node};
 use crate::model::{
     address::escape,
     failure::ApiError,
-    nodes::{MemberCommand, Probe, probe::LIMIT_MS},
+    nodes::{MemberCommand, Probe, probe::TIMEOUT_MS},
 };
 
 /// Longest wait for a change: the leader may wait for another change, and for an election.
-const CHANGE_MS: u32 = 25_000;
+const CHANGE_TIMEOUT_MS: u32 = 25_000;
 
 /// Fetches a member's own status. Without `address`, queries the serving node.
 pub(super) async fn probe(address: Option<&str>) -> Probe {
     let answer = to(FetchRequest::get("/api/status"), address)
-        .timeout(LIMIT_MS)
+        .timeout(TIMEOUT_MS)
         .send()
         .await;
     Probe {
@@ -77,7 +77,7 @@ pub(crate) async fn hand_over(node: &str, steps_down: bool) -> Result<String, Ap
         String::new()
     };
     let answer = FetchRequest::new(Method::POST, format!("/api/cluster/transfer{query}"))
-        .timeout(CHANGE_MS)
+        .timeout(CHANGE_TIMEOUT_MS)
         .json_body(&body)
         .send()
         .await;
@@ -91,7 +91,7 @@ fn change_request(action: MemberCommand, node: &str, query: &str) -> FetchReques
         _ => (Method::DELETE, ""),
     };
     FetchRequest::new(method, format!("/api/cluster/members/{node}{rest}{query}"))
-        .timeout(CHANGE_MS)
+        .timeout(CHANGE_TIMEOUT_MS)
 }
 
 fn to(request: FetchRequest, address: Option<&str>) -> FetchRequest {

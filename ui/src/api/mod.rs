@@ -34,5 +34,5 @@ pub(crate) use health::Health;
 pub(crate) use live::Live;
 pub(crate) use login::Login;
 pub(crate) use probes::Probes;
-pub(crate) use resource::{LiveResource, Loader, POLL_MS};
+pub(crate) use resource::{LiveResource, Loader, POLL_INTERVAL_MS};
 pub(crate) use topology::follow_topology;

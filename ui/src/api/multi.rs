@@ -8,7 +8,7 @@ use super::{Live, Login, http::FetchRequest};
 use crate::model::{access::ListedNames, address::escape, failure::ApiError};
 
 /// Keys of one page.
-const PAGE: usize = 200;
+const PAGE_KEYS: usize = 200;
 
 /// Reads the keys after the key `after`, and whether more follow.
 pub(crate) async fn page(
@@ -19,7 +19,7 @@ pub(crate) async fn page(
     Login::of_tab().check_listing(ListedNames::Keys, prefix)?;
     let (prefix, after) = (escape(prefix), escape(after));
     let target = format!(
-        "/api/multi/keys?prefix={prefix}&after={after}&limit={PAGE}&conflicts={only_conflicts}"
+        "/api/multi/keys?prefix={prefix}&after={after}&limit={PAGE_KEYS}&conflicts={only_conflicts}"
     );
     let answer = FetchRequest::get(target).send().await?;
     Ok((answer.json()?, answer.header("link").is_some()))

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// How often the loop looks for members whose probe is due, milliseconds.
-const LOOK_MS: u32 = 250;
+const CHECK_INTERVAL_MS: u32 = 250;
 
 /// The latest probe of each member.
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +90,7 @@ impl Probes {
                         });
                     }
                 }
-                pause(LOOK_MS).await;
+                pause(CHECK_INTERVAL_MS).await;
             }
         });
     }

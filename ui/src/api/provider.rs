@@ -28,7 +28,7 @@ use crate::{
 /// Local storage key of the log-ins that have begun.
 const ATTEMPTS: &str = "conclave.login-attempts";
 /// Longest wait for the node, which may send several requests to the provider, milliseconds.
-const EXCHANGE_MS: u32 = 25_000;
+const EXCHANGE_TIMEOUT_MS: u32 = 25_000;
 
 /// The part of a `LoginGrant` that the page needs.
 #[derive(Deserialize)]
@@ -130,7 +130,7 @@ async fn finish(query: &Address, redirect_uri: String) -> Result<(), UserMessage
         redirect_uri: Some(redirect_uri),
     };
     let request = FetchRequest::new(Method::POST, "/api/login").trying(None);
-    let request = request.timeout(EXCHANGE_MS).json_body(&body);
+    let request = request.timeout(EXCHANGE_TIMEOUT_MS).json_body(&body);
     let granted: GrantedToken = request.json().await.map_err(|why| why.message())?;
     Login::keep(&granted.token);
     Ok(())

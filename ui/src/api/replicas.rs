@@ -8,12 +8,12 @@ use super::http::{FetchRequest, HttpReply};
 use crate::model::{
     address::escape,
     failure::ApiError,
-    lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS},
+    lab::{ANSWER_TIMEOUT_MS, Cell, LabRead, REACH_TIMEOUT_MS},
     value::secret::is_secret,
 };
 
 /// A value above this size is read again only if it has changed, bytes.
-const LARGE_BYTES: usize = 4 << 10;
+const LARGE_VALUE_BYTES: usize = 4 << 10;
 const NOT_MODIFIED: u16 = 304;
 
 /// The member and key to read.
@@ -37,10 +37,10 @@ impl Replica {
     /// Reads at `level`, which may block unless it is `stale`. `reach` aborts the request.
     pub(crate) async fn at(&self, level: ReadLevel, reach: &AbortController, last: &Cell) -> Cell {
         let mut request = match level {
-            ReadLevel::Stale => self.request(level).timeout(REACH_LIMIT_MS),
-            _ => self.request(level).timeout(ANSWER_LIMIT_MS).abort(reach),
+            ReadLevel::Stale => self.request(level).timeout(REACH_TIMEOUT_MS),
+            _ => self.request(level).timeout(ANSWER_TIMEOUT_MS).abort(reach),
         };
-        let known = last.read().filter(|it| it.bytes > LARGE_BYTES);
+        let known = last.read().filter(|it| it.bytes > LARGE_VALUE_BYTES);
         if let Some(revision) = known.and_then(|it| it.revision) {
             request = request.header("if-none-match", format!("\"{revision}\""));
         }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The usual interval for data whose changes make no events, milliseconds.
-pub(crate) const POLL_MS: u32 = 1_000;
+pub(crate) const POLL_INTERVAL_MS: u32 = 1_000;
 
 // The type of the data is erased, because each type of resource adds much code to the page.
 type ErasedData = Arc<dyn Any + Send + Sync>;

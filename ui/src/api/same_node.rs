@@ -9,7 +9,7 @@ use super::{Live, http::FetchRequest};
 use crate::model::failure::ApiError;
 
 /// After this many responses of other nodes, the chosen node counts as gone from the balancer.
-const ATTEMPTS: usize = 50;
+const MAX_ATTEMPTS: usize = 50;
 
 thread_local! {
     /// The node whose metrics and outages this tab shows.
@@ -31,7 +31,7 @@ pub(super) async fn read<T: DeserializeOwned>(
         let wanted = CHOSEN.with_borrow(Clone::clone);
         let wanted = wanted.or_else(|| Some(live.status.get_untracked()?.node.clone()));
         attempts += 1;
-        if attempts == ATTEMPTS || wanted.is_none_or(|wanted| wanted == node) {
+        if attempts == MAX_ATTEMPTS || wanted.is_none_or(|wanted| wanted == node) {
             CHOSEN.set(Some(node.to_owned()));
             return Ok(response);
         }

@@ -12,10 +12,10 @@ use crate::model::{
 };
 
 /// Limits of one search: its requests, each of which compares 100,000 names, and the bytes read.
-const REQUESTS: usize = 100;
-const BYTES: usize = 8 << 20;
+const MAX_REQUESTS: usize = 100;
+const MAX_BYTES: usize = 8 << 20;
 /// A node cannot filter multi-master keys, so only this many pages of them are searched.
-const MULTI_PAGES: usize = 25;
+const MAX_MULTI_PAGES: usize = 25;
 
 /// What to search for.
 #[derive(Clone, Copy)]
@@ -97,7 +97,7 @@ impl RunningSearch<'_> {
             return false;
         }
         self.requests += 1;
-        let may_ask = self.requests <= REQUESTS && self.bytes < BYTES;
+        let may_ask = self.requests <= MAX_REQUESTS && self.bytes < MAX_BYTES;
         if !may_ask {
             self.found.gap = Some(SearchGap::UnsearchedKeys);
         }
@@ -205,7 +205,7 @@ impl RunningSearch<'_> {
     async fn scan_multi(&mut self, prefix: &str) {
         let mut after = String::new();
         let mut bytes = 0;
-        for _ in 0..MULTI_PAGES {
+        for _ in 0..MAX_MULTI_PAGES {
             if !self.may_ask() {
                 return;
             }
@@ -226,7 +226,7 @@ impl RunningSearch<'_> {
             if !has_more {
                 return;
             }
-            if bytes >= BYTES {
+            if bytes >= MAX_BYTES {
                 break;
             }
         }

@@ -14,7 +14,7 @@ use crate::model::schedule::ReadCost;
 /// The slowest upload that ends in time: 128 kbit/s. Browsers report no progress of an upload.
 const UPLOAD_BYTES_PER_MS: u32 = 16;
 /// A response up to this size is read in one piece.
-const SMALL_BYTES: usize = 16 << 10;
+const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 
 thread_local! {
     /// The cost of the responses that have arrived during the current poll of a task.
@@ -61,7 +61,8 @@ impl Deadline {
     /// Reads a response's body. A large one may take any time, with at most `silence_ms` between pieces.
     pub(super) async fn body(&mut self, response: &Response, silence_ms: u32) -> Option<Vec<u8>> {
         let length = response.headers().get("content-length");
-        let is_small = length.is_some_and(|it| it.parse().is_ok_and(|it: usize| it <= SMALL_BYTES));
+        let is_small =
+            length.is_some_and(|it| it.parse().is_ok_and(|it: usize| it <= SMALL_RESPONSE_BYTES));
         let mut body = Vec::new();
         self.renew(silence_ms);
         if is_small || !self.is_unfinished_read {

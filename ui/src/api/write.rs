@@ -24,20 +24,20 @@ use crate::{
 pub(crate) use crate::model::live::tracker::WritePhase;
 
 /// Timeout per attempt, without the time for its upload. A node responds within one election timeout plus one lease.
-const ATTEMPT_MS: u32 = 8_000;
+const ATTEMPT_TIMEOUT_MS: u32 = 8_000;
 /// Timeout for looking up a request's outcome.
-const LOOK_UP_MS: u32 = 2_000;
+const LOOK_UP_TIMEOUT_MS: u32 = 2_000;
 
 /// Local storage key of the name that the user gave. It is empty if the user declined.
 pub(crate) const USER_NAME: &str = "conclave-claimant";
 /// Longest part of that name in a client label, bytes.
-const NAME_BYTES: usize = 48;
+const MAX_NAME_BYTES: usize = 48;
 
 /// The `Conclave-Client` header. A secured node puts the token's name before it.
 pub(super) fn client_label() -> String {
     let name = stored(USER_NAME).filter(|_| Login::of_tab().token.with_untracked(Option::is_none));
     let name = name.unwrap_or_default().replace(char::is_control, "");
-    let name = beginning(name.trim(), NAME_BYTES);
+    let name = beginning(name.trim(), MAX_NAME_BYTES);
     let separator = if name.is_empty() { "" } else { "/" };
     let label = format!("{name}{separator}dashboard");
     // Browsers differ in the bytes that they send for other characters.
@@ -177,7 +177,7 @@ impl ApiWrite {
 
     async fn attempt(&self) -> Result<HttpReply, ApiError> {
         let mut request = FetchRequest::new(self.method.clone(), self.target.clone())
-            .timeout(ATTEMPT_MS)
+            .timeout(ATTEMPT_TIMEOUT_MS)
             .header("accept", "application/json")
             .header("idempotency-key", self.id.clone());
         for (name, value) in &self.headers {
@@ -193,7 +193,7 @@ impl ApiWrite {
     /// `None` if the lookup fails.
     async fn outcome(&self, method: Method) -> Option<RequestOutcome> {
         FetchRequest::new(method, format!("/api/requests/{}", self.id))
-            .timeout(LOOK_UP_MS)
+            .timeout(LOOK_UP_TIMEOUT_MS)
             .json()
             .await
             .ok()

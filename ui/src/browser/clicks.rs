@@ -10,8 +10,8 @@ use web_sys::{Element, Event, MouseEvent};
 use super::monotonic_ms;
 
 /// A click within this time and distance of one that wrote repeats it, unless the user has typed.
-const REPEAT_MS: f64 = 1_500.0;
-const REPEAT_PX: u32 = 4;
+const REPEAT_WINDOW_MS: f64 = 1_500.0;
+const REPEAT_DISTANCE_PX: u32 = 4;
 
 /// A click on a button that writes.
 #[derive(Clone, Copy)]
@@ -53,7 +53,7 @@ fn after(event: &Event) -> Option<WritingClick> {
     let click = event.dyn_ref::<MouseEvent>().filter(|it| it.detail() > 0)?;
     let (x, y, now_ms) = (click.client_x(), click.client_y(), monotonic_ms());
     if let Some(last) = LAST.get()
-        && x.abs_diff(last.x).max(y.abs_diff(last.y)) <= REPEAT_PX
+        && x.abs_diff(last.x).max(y.abs_diff(last.y)) <= REPEAT_DISTANCE_PX
         && (now_ms < last.until_ms || click.detail() > 1)
     {
         event.prevent_default();
@@ -63,6 +63,6 @@ fn after(event: &Event) -> Option<WritingClick> {
     event_target::<Element>(event)
         .closest("[data-writes]")
         .ok()??;
-    let until_ms = now_ms + REPEAT_MS;
+    let until_ms = now_ms + REPEAT_WINDOW_MS;
     Some(WritingClick { x, y, until_ms })
 }

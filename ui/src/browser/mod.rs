@@ -15,5 +15,5 @@ pub(crate) use files::{chosen_file, copy, download, from_base64};
 pub(crate) use page::{base, focus, forget, is_hidden, listen, node_url, store, stored};
 pub(crate) use tasks::{TaskScope, after, every, pause, spawn, spawn_apart, until_visible};
 pub(crate) use time::{
-    clock_of, day_of, day_span, iso_time, monotonic_ms, now_ms, time_of, when, zone_of,
+    day_of, day_span, iso_time, monotonic_ms, now_ms, time_of, time_of_day, when, zone_of,
 };

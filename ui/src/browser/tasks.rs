@@ -6,7 +6,7 @@ use gloo_timers::future::TimeoutFuture;
 use leptos::{prelude::*, reactive::owner::WeakOwner};
 use leptos_use_interval_fn::use_interval_fn;
 
-const VISIBILITY_CHECK_MS: u32 = 250;
+const VISIBILITY_INTERVAL_MS: u32 = 250;
 
 /// A boxed local future.
 type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
@@ -73,7 +73,7 @@ pub(crate) fn pause(ms: u32) -> TimeoutFuture {
 /// Waits while the tab is hidden.
 pub(crate) async fn until_visible() {
     while super::is_hidden() {
-        pause(VISIBILITY_CHECK_MS).await;
+        pause(VISIBILITY_INTERVAL_MS).await;
     }
 }
 

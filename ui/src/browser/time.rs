@@ -44,7 +44,7 @@ pub(crate) fn time_of(moment_ms: u64) -> String {
 }
 
 /// Formats the time of day in the user's time zone: `09:15`.
-pub(crate) fn clock_of(moment_ms: u64) -> String {
+pub(crate) fn time_of_day(moment_ms: u64) -> String {
     let date = date(moment_ms);
     format!("{:02}:{:02}", date.get_hours(), date.get_minutes())
 }

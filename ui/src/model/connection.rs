@@ -8,7 +8,7 @@ pub enum StreamStatus {
     Reconnecting(u32),
     /// The tab is hidden and has closed its stream.
     Paused,
-    /// The browser has no network, or the stream has been down for `OFFLINE_MS`.
+    /// The browser has no network, or the stream has been down for `OFFLINE_AFTER_MS`.
     Offline,
 }
 

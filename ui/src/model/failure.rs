@@ -331,7 +331,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn each_kind_of_refusal_says_what_it_means_f_13() {
+    fn each_kind_of_refusal_says_what_it_means() {
         let mut message: Vec<String> = [
             ErrorCode::CrossSite,
             ErrorCode::KeyNotFound,

@@ -68,14 +68,14 @@ fn first_hidden(line: &str, is_only_line: bool) -> Option<String> {
 /// Says where a value has characters that an editor does not show; empty if it has none.
 #[must_use]
 pub fn note(text: &str) -> String {
-    const NAMED: usize = 3;
+    const MAX_NAMED_CHARS: usize = 3;
     let is_one_line = text.lines().nth(1).is_none();
     let mut found = Vec::new();
     for (line, number) in text.lines().zip(1..) {
         let Some(what) = first_hidden(line, is_one_line) else {
             continue;
         };
-        if found.len() == NAMED {
+        if found.len() == MAX_NAMED_CHARS {
             found.push("and more".to_owned());
             break;
         }

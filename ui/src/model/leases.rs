@@ -16,9 +16,9 @@ pub fn hexadecimal(id: &str) -> String {
 /// they start with a zero, as etcdctl's padded ids do. A short word such as `db` is no id.
 #[must_use]
 pub fn parse_id(text: &str) -> Option<String> {
-    const SHORTEST_WORD: usize = 16;
+    const MIN_WORD_BYTES: usize = 16;
     let text = text.trim();
-    if text.len() < SHORTEST_WORD && !text.contains(|it: char| it.is_ascii_digit()) {
+    if text.len() < MIN_WORD_BYTES && !text.contains(|it: char| it.is_ascii_digit()) {
         return None;
     }
     let decimal = text.parse::<u64>().ok().filter(|_| !text.starts_with('0'));

@@ -12,7 +12,7 @@ use super::{
 
 /// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
 /// two clock readings, so it varies slightly.
-const SAME_ACK_MS: u64 = 30;
+const ACK_TOLERANCE_MS: u64 = 30;
 
 /// Stands for a figure that a member has not reported.
 const UNKNOWN: &str = "–";
@@ -178,7 +178,7 @@ pub(super) fn view_of(
     };
     let ack = leading.and_then(|leader| Some(leader.now_ms.saturating_sub(leader_contact_ms?)));
     let last_ack = old.and_then(|old| old.ack);
-    let acked = matches!((ack, last_ack), (Some(ack), Some(last)) if ack > last + SAME_ACK_MS);
+    let acked = matches!((ack, last_ack), (Some(ack), Some(last)) if ack > last + ACK_TOLERANCE_MS);
     MemberView {
         node: node.clone(),
         http: member.address.http.clone(),

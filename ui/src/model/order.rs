@@ -16,17 +16,16 @@ pub fn sort<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
 
 #[cfg(test)]
 mod tests {
+    use conclave_test_support::Random;
+
     use super::*;
 
     #[test]
     fn it_sorts_as_the_library_does() {
-        let mut seed = 7_u64;
+        let mut random = Random::new(7);
         for length in 0..40 {
-            let mut items: Vec<(u64, usize)> = Vec::new();
-            for index in 0..length {
-                seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                items.push((seed >> 60, index));
-            }
+            let mut items: Vec<(usize, usize)> =
+                (0..length).map(|index| (random.below(16), index)).collect();
             let mut expected = items.clone();
             expected.sort_by_key(|item| item.0);
             sort(&mut items, |a, b| a.0.cmp(&b.0));

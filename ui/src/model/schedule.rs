@@ -3,24 +3,24 @@
 //! Times are milliseconds on the monotonic clock.
 
 /// The usual shortest pause between a read and the one that a change causes.
-const PAUSE_MS: f64 = 1_000.0;
+const MIN_PAUSE_MS: f64 = 1_000.0;
 /// After a slow read the pause is a multiple of its duration, up to a limit.
 const SLOW_READ_FACTOR: f64 = 5.0;
 const SLOW_READ_PAUSE_MS: f64 = 2_000.0;
 /// The shortest pause after a failure.
-pub const RETRY_MS: u32 = 1_000;
+pub const RETRY_DELAY_MS: u32 = 1_000;
 /// The pause after a poll that took longer than its interval.
 const LATE_POLL_PAUSE_MS: f64 = 100.0;
 /// Repeated reads have a budget of 32 kB or 20 requests a second, and of a quarter of the time.
 /// They can save up 128 s of it.
 const BYTES_PER_MS: f64 = 32.0;
-const REQUEST_MS: f64 = 50.0;
+const REQUEST_COST_MS: f64 = 50.0;
 const DURATION_FACTOR: f64 = 4.0;
-const SAVED_MS: f64 = 128_000.0;
+const MAX_SAVED_MS: f64 = 128_000.0;
 /// The longest pause that the budget causes.
-const LONGEST_PAUSE_MS: f64 = 30_000.0;
+const MAX_PAUSE_MS: f64 = 30_000.0;
 /// Data that has been outdated for this long is shown as such.
-const LATE_MS: f64 = 3_000.0;
+const LATE_AFTER_MS: f64 = 3_000.0;
 
 /// The responses that a read has received, and their bytes.
 #[derive(Debug, Clone, Copy, Default)]
@@ -49,7 +49,7 @@ pub struct ReadSchedule {
 impl Default for ReadSchedule {
     fn default() -> Self {
         Self {
-            shortest_pause_ms: PAUSE_MS,
+            shortest_pause_ms: MIN_PAUSE_MS,
             began_ms: None,
             changed_ms: None,
             missing_ms: None,
@@ -94,17 +94,18 @@ impl ReadSchedule {
     pub fn end(&mut self, now_ms: f64, cost: ReadCost, must_retry: bool, interval_ms: Option<u32>) {
         let began_ms = self.began_ms.take().unwrap_or(now_ms);
         let mut pause_ms = ((now_ms - began_ms) * SLOW_READ_FACTOR).min(SLOW_READ_PAUSE_MS);
-        let mut cost_ms = cost.bytes as f64 / BYTES_PER_MS + f64::from(cost.requests) * REQUEST_MS;
+        let mut cost_ms =
+            cost.bytes as f64 / BYTES_PER_MS + f64::from(cost.requests) * REQUEST_COST_MS;
         if must_retry {
-            pause_ms = pause_ms.max(RETRY_MS.into());
+            pause_ms = pause_ms.max(RETRY_DELAY_MS.into());
             self.outdate(now_ms);
         } else {
             cost_ms = cost_ms.max((now_ms - began_ms) * DURATION_FACTOR);
             self.missing_ms = None;
         }
-        let unspent_ms = now_ms - SAVED_MS;
+        let unspent_ms = now_ms - MAX_SAVED_MS;
         let spent_ms = self.spent_ms.map_or(unspent_ms, |spent_ms| {
-            (spent_ms.max(unspent_ms) + cost_ms).min(now_ms + LONGEST_PAUSE_MS)
+            (spent_ms.max(unspent_ms) + cost_ms).min(now_ms + MAX_PAUSE_MS)
         });
         self.spent_ms = Some(spent_ms);
         self.earliest_ms = spent_ms.max(now_ms + pause_ms.max(self.shortest_pause_ms));
@@ -116,7 +117,7 @@ impl ReadSchedule {
     #[must_use]
     pub fn is_late(&self, now_ms: f64) -> bool {
         let since_ms = self.missing_ms.or(self.changed_ms);
-        since_ms.is_some_and(|since_ms| now_ms - since_ms >= LATE_MS)
+        since_ms.is_some_and(|since_ms| now_ms - since_ms >= LATE_AFTER_MS)
     }
 }
 

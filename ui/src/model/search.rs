@@ -13,8 +13,8 @@ use super::{
 };
 
 /// Characters of a value that are shown before the matching word, and in all.
-const EXCERPT_BEFORE: usize = 16;
-const EXCERPT: usize = 64;
+const CHARS_BEFORE_MATCH: usize = 16;
+const EXCERPT_CHARS: usize = 64;
 
 /// A key that a search has found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -154,16 +154,16 @@ pub fn excerpt(query: &str, name: &str, value: &str) -> Option<String> {
         .trim_start()
         .chars()
         .count();
-    let skipped = before.chars().count() - in_line.min(EXCERPT_BEFORE);
+    let skipped = before.chars().count() - in_line.min(CHARS_BEFORE_MATCH);
     let mut line = value
         .chars()
         .skip(skipped)
         .take_while(|it| !matches!(it, '\r' | '\n'));
-    let shown = visible(&line.by_ref().take(EXCERPT).collect::<String>());
+    let shown = visible(&line.by_ref().take(EXCERPT_CHARS).collect::<String>());
     let dots = |is_cut| if is_cut { "…" } else { "" };
     Some(
         [
-            dots(in_line > EXCERPT_BEFORE),
+            dots(in_line > CHARS_BEFORE_MATCH),
             &shown,
             dots(line.next().is_some()),
         ]

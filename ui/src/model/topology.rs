@@ -21,7 +21,7 @@ use crate::model::order::sort;
 use crate::model::seats::{NodeRole, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
-const SAMPLES: usize = 120;
+const MAX_SAMPLES: usize = 120;
 
 /// The current leader's tenure.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -184,7 +184,7 @@ impl Topology {
         let last = self.samples.back().copied().unwrap_or_default();
         if polled_at > last.0 {
             self.samples.push_back((polled_at, self.commit.max(last.1)));
-            let surplus = self.samples.len().saturating_sub(SAMPLES);
+            let surplus = self.samples.len().saturating_sub(MAX_SAMPLES);
             self.samples.drain(..surplus);
         }
         let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// How long a copy button shows its result, milliseconds.
-const FEEDBACK_MS: u32 = 2_000;
+const FEEDBACK_SHOWN_MS: u32 = 2_000;
 
 /// A button. Without `on_click`, it submits its form.
 #[component]
@@ -86,7 +86,7 @@ pub(crate) fn CopyButton(
         } else {
             "Not copied"
         });
-        after(FEEDBACK_MS, move || caption.set(label));
+        after(FEEDBACK_SHOWN_MS, move || caption.set(label));
     };
     view! {
         <span aria-live="polite">

@@ -5,12 +5,14 @@ use leptos::prelude::*;
 use crate::model::value::{highlight::coloured_lines, syntax::ValueFormat};
 
 /// Largest text that is coloured as a whole, bytes.
-const COLOURED_BYTES: usize = 32 << 10;
+const MAX_COLOURED_BYTES: usize = 32 << 10;
 
 /// Shows a whole text, in colours unless it is large or has no format.
 pub(crate) fn coloured(text: &str, format: Option<ValueFormat>) -> AnyView {
     colour_spans(match format {
-        Some(format) if text.len() <= COLOURED_BYTES => coloured_lines(format, text, 0, usize::MAX),
+        Some(format) if text.len() <= MAX_COLOURED_BYTES => {
+            coloured_lines(format, text, 0, usize::MAX)
+        }
         _ => vec![("", text)],
     })
 }

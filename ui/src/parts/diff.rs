@@ -15,9 +15,9 @@ use crate::model::{
 };
 
 /// Equal lines around a change.
-const CONTEXT: usize = 3;
+const CONTEXT_LINES: usize = 3;
 /// Maximum rows rendered; the rest are only counted.
-const MOST: usize = 2_000;
+const MAX_ROWS: usize = 2_000;
 
 /// In this context, all values are hidden until asked for.
 #[derive(Clone, Copy)]
@@ -64,14 +64,14 @@ pub(crate) fn ValueDiff(
 
 /// Shows a line diff, with a sign before each added or removed line.
 fn line_diff(old: &str, new: &str) -> AnyView {
-    let rows = rows(old, new, CONTEXT);
-    let left_out = match rows.len().saturating_sub(MOST) as u64 {
+    let rows = rows(old, new, CONTEXT_LINES);
+    let left_out = match rows.len().saturating_sub(MAX_ROWS) as u64 {
         0 => String::new(),
         lines => format!("Not shown: {}.", count(lines, "more line", "more lines")),
     };
     view! {
         <div class="diff mono" data-testid="diff" tabindex="0" role="group" aria-label="Difference">
-            {rows.into_iter().take(MOST).map(line).collect_view()}
+            {rows.into_iter().take(MAX_ROWS).map(line).collect_view()}
         </div>
         <Line class="quiet" text=left_out />
     }

@@ -15,9 +15,9 @@ use crate::{
 };
 
 /// Keys that are shown at first, and added by each "Show more".
-const AT_ONCE: usize = 50;
+const PAGE_KEYS: usize = 50;
 /// A list of up to this many keys begins with its diffs open.
-const OPEN: usize = 5;
+const MAX_OPEN_DIFFS: usize = 5;
 
 #[component]
 pub(crate) fn KeyChanges(
@@ -42,12 +42,12 @@ fn page(
     is_planned: bool,
 ) -> AnyView {
     let (all, goes_on) = (rows.read_value(), RwSignal::new(false));
-    let end = all.len().min(first + AT_ONCE);
+    let end = all.len().min(first + PAGE_KEYS);
     let items: Vec<_> = (first..end)
         .map(|at| {
             item(
                 all[at].clone(),
-                all.len() <= OPEN,
+                all.len() <= MAX_OPEN_DIFFS,
                 at == first && at > 0,
                 is_planned,
             )

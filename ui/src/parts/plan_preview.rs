@@ -14,7 +14,7 @@ use crate::{
     browser::{TaskScope, focus, listen, pause, spawn_apart},
     model::{
         invisible::visible,
-        plan::{LISTED_KEYS, PlanOutline, PlanProgress, counted},
+        plan::{MAX_LISTED_KEYS, PlanOutline, PlanProgress, counted},
     },
 };
 
@@ -133,8 +133,8 @@ fn follow(run: PlanRun, job: PlanJob) {
 
 /// The button that opened the dialog may disappear with its keys. The heading then takes the focus.
 async fn keep_focus() {
-    const REDRAWN_MS: u32 = 500;
-    pause(REDRAWN_MS).await;
+    const REDRAW_DELAY_MS: u32 = 500;
+    pause(REDRAW_DELAY_MS).await;
     if document()
         .active_element()
         .is_none_or(|it| it.tag_name() == "BODY")
@@ -184,7 +184,7 @@ fn contents(outline: &PlanOutline) -> AnyView {
 
 /// A warning about `total` names, with the first of them; `None` if there are none.
 fn names(testid: &'static str, text: &str, names: &[String], total: u64) -> Option<AnyView> {
-    let names = &names[..names.len().min(LISTED_KEYS)];
+    let names = &names[..names.len().min(MAX_LISTED_KEYS)];
     let more = if total > names.len() as u64 {
         "\n…"
     } else {

@@ -13,8 +13,8 @@ use crate::{
 };
 
 /// Pauses in typing after which names and values are searched, milliseconds.
-const NAMES_MS: u32 = 60;
-const VALUES_MS: u32 = 250;
+const NAMES_DELAY_MS: u32 = 60;
+const VALUES_DELAY_MS: u32 = 250;
 
 /// The search in names, or the one in values.
 #[derive(Clone, Copy)]
@@ -33,7 +33,12 @@ impl SearchPart {
         let search = LiveResource::<()>::new(text.into(), async move |text, _| {
             let is_repeated = latest.read_untracked().0 == text;
             if !is_repeated {
-                pause(if in_values { VALUES_MS } else { NAMES_MS }).await;
+                pause(if in_values {
+                    VALUES_DELAY_MS
+                } else {
+                    NAMES_DELAY_MS
+                })
+                .await;
             }
             let (mut found, error) = request.run(text, in_values).await;
             if is_repeated && error.as_ref().is_some_and(|it| it.is_temporary()) {

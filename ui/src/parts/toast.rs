@@ -18,7 +18,7 @@ const UNDO_SHOWN_MS: u32 = 60_000;
 /// The same for a save that can be undone.
 const SAVE_SHOWN_MS: u32 = 20_000;
 /// Maximum number of toasts shown at once.
-const MOST: usize = 4;
+const MAX_TOASTS: usize = 4;
 
 /// What a click on "Undo" does.
 type UndoAction = Arc<dyn Fn() + Send + Sync>;
@@ -101,7 +101,7 @@ impl Toasts {
                 link,
                 undo,
             });
-            all.drain(..all.len().saturating_sub(MOST));
+            all.drain(..all.len().saturating_sub(MAX_TOASTS));
         });
         spawn_apart(async move {
             pause(shown_ms).await;

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     api::{Health, Live, Login},
-    browser::clock_of,
+    browser::time_of_day,
     model::{
         connection::StreamStatus,
         live::story::TroubleStory,
@@ -33,7 +33,7 @@ fn Panel() -> impl IntoView {
         let since = match health.age_ms.get() {
             Some(ms @ DAY_MS..) => format!("For {}", age(ms)),
             Some(ms @ UNREACHABLE_AFTER_MS..) => {
-                format!("Since {}", clock_of(live.now.get().saturating_sub(ms)))
+                format!("Since {}", time_of_day(live.now.get().saturating_sub(ms)))
             }
             _ => String::new(),
         };

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Pause in typing after which a field changes the URL, milliseconds.
-const TYPED_MS: u32 = 250;
+const TYPING_DELAY_MS: u32 = 250;
 
 type Navigate = Arc<dyn Fn(&str, NavigateOptions) + Send + Sync>;
 
@@ -63,7 +63,7 @@ impl ViewState {
         Effect::new(move || text.set(param.get().unwrap_or_default()));
         Effect::new(move || {
             let typed = text.get();
-            after(TYPED_MS, move || self.set(name, &typed));
+            after(TYPING_DELAY_MS, move || self.set(name, &typed));
         });
         text
     }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Longest time between `g` and the letter of a screen, milliseconds.
-const PENDING_MS: f64 = 1_500.0;
+const SHORTCUT_TIMEOUT_MS: f64 = 1_500.0;
 /// Selector for a screen's search field.
 const SEARCH: &str = "main [data-search], main input[type=search]";
 const FOCUSED_ROW: &str = "main [data-row]:focus";
@@ -53,7 +53,7 @@ pub(super) fn listen_to_keys(layers: Overlays) {
         if !is_single || !is_on || event.default_prevented() || is_busy(event) {
             return;
         }
-        let is_second = monotonic_ms() - pending.replace(f64::NEG_INFINITY) < PENDING_MS;
+        let is_second = monotonic_ms() - pending.replace(f64::NEG_INFINITY) < SHORTCUT_TIMEOUT_MS;
         let key = event.key();
         let is_done = match key.as_str() {
             key if is_second => go(route, key),

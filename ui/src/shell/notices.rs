@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long the recovery notice is shown, milliseconds.
-const NOTICE_MS: u32 = 8_000;
+const NOTICE_SHOWN_MS: u32 = 8_000;
 
 /// One grey line about a node that is open, with the remedy behind a link.
 #[component]
@@ -78,7 +78,7 @@ pub(super) fn Notices() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     Effect::new(move || {
         if !health.recovered.read().is_empty() {
-            after(NOTICE_MS, move || health.recovered.set(String::new()));
+            after(NOTICE_SHOWN_MS, move || health.recovered.set(String::new()));
         }
     });
     let recovered = move || {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Maximum number of keys listed for their names, and for their values.
-const KEYS: usize = 8;
+const MAX_KEYS: usize = 8;
 const PROMPT: &str = "Find a key, value, node or command";
 
 /// The open palette. Commands run in `scope`, because they outlive the palette.
@@ -22,7 +22,7 @@ const PROMPT: &str = "Find a key, value, node or command";
 pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
     let (typed, chosen) = (RwSignal::new(String::new()), RwSignal::new(0_usize));
     let query = Memo::new(move |_| typed.read().trim().to_owned());
-    let search = KeySearch::start(query, KEYS, false);
+    let search = KeySearch::start(query, MAX_KEYS, false);
     let items = Memo::new(move |_| find(&query.read(), &search.found().keys, layers));
     let run = move |index: usize| {
         let Some(item) = items.get_untracked().into_iter().nth(index) else {
@@ -35,7 +35,9 @@ pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
             item.run(layers);
         });
     };
-    // Enter on the first line waits for the search, unless no later result can come first.
+    // Enter on the first line runs it only once the search cannot replace that line. Matches by
+    // name go to the top, so Enter waits for them. Later matches can replace only "Open the key",
+    // so Enter waits for those only while that line is the first.
     let has_match = move || items.read().first().is_some_and(|it| !it.is_last_resort);
     let is_settled = move || search.is_done() || (search.are_names_done() && has_match());
     let is_entered = RwSignal::new(false);

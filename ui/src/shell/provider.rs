@@ -19,9 +19,9 @@ use crate::{
 /// Pause before the node is asked again for its provider, milliseconds.
 const RETRY_INTERVAL_MS: u32 = 3_000;
 /// How long before its end a log-in can be renewed, milliseconds.
-const RENEWAL_MS: u64 = 300_000;
+const RENEWAL_WINDOW_MS: u64 = 300_000;
 /// The time that the browser gets to close the tab, milliseconds.
-const CLOSING_MS: u32 = 500;
+const CLOSE_TIMEOUT_MS: u32 = 500;
 
 fn link(
     label: &'static str,
@@ -90,7 +90,7 @@ pub(crate) fn login_page() -> AnyView {
             Ok(None) => {
                 // A tab that no link has opened may not close itself. It shows the dashboard.
                 drop(window().close());
-                pause(CLOSING_MS).await;
+                pause(CLOSE_TIMEOUT_MS).await;
                 base()
             }
             Err(why) => return problem.set(why),
@@ -118,7 +118,7 @@ pub(super) fn renewal_notice() -> AnyView {
         let token = token.as_ref().filter(|it| it.kind == TokenKind::Login)?;
         Some((token.claims.expires? * 1_000).saturating_sub(now.get()))
     };
-    let is_due = Memo::new(move |_| left_ms().is_some_and(|ms| ms <= RENEWAL_MS));
+    let is_due = Memo::new(move |_| left_ms().is_some_and(|ms| ms <= RENEWAL_WINDOW_MS));
     let text = move || {
         format!(
             "Your log-in ends in {}.",

@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// Screens in the phone's bottom bar; the rest are under "More".
-const IN_BAR: usize = 4;
+const SCREENS_IN_BAR: usize = 4;
 
 #[component]
 pub(super) fn Rail(layers: Overlays) -> impl IntoView {
     let route = ViewState::from_context();
     let is_open = RwSignal::new(false);
-    let (bar, rest) = Screen::ALL.split_at(IN_BAR);
+    let (bar, rest) = Screen::ALL.split_at(SCREENS_IN_BAR);
     let entry = move |screen: &Screen| {
         let screen = *screen;
         view! {
@@ -64,7 +64,7 @@ pub(super) fn Rail(layers: Overlays) -> impl IntoView {
             </button>
             <div class="backdrop" on:click=move |_| is_open.set(false)></div>
             <div class="rail-sheet" id="rail-sheet" on:click=move |_| is_open.set(false)>
-                {move || super::screens()[IN_BAR..].iter().map(entry).collect_view()}
+                {move || super::screens()[SCREENS_IN_BAR..].iter().map(entry).collect_view()}
                 <Tools layers />
             </div>
         </nav>

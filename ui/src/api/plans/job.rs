@@ -10,7 +10,7 @@ use conclave_shared::{
 use gloo_net::http::Method;
 use leptos::prelude::*;
 
-use super::reading::{READ_MS, list, read_keys, undo_except};
+use super::reading::{READ_TIMEOUT_MS, list, read_keys, undo_except};
 use crate::{
     api::{Login, http::FetchRequest},
     model::{
@@ -182,7 +182,7 @@ fn dry_run(
     FetchRequest::new(Method::POST, "/api/rollback?dry_run=true")
         .header("content-type", "application/json")
         .text(&scope.json(is_in_parts, None, None))
-        .timeout(READ_MS)
+        .timeout(READ_TIMEOUT_MS)
         .json()
 }
 

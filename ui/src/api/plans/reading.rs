@@ -24,10 +24,10 @@ use crate::{
 };
 
 /// The most that the page reads for one plan.
-const MOST_KEYS: usize = 200_000;
-const MOST_BYTES: usize = 64 << 20;
+const MAX_KEYS: usize = 200_000;
+const MAX_BYTES: usize = 64 << 20;
 /// Timeout of a read of the history, which may wait 20 s for its turn.
-pub(super) const READ_MS: u32 = 30_000;
+pub(super) const READ_TIMEOUT_MS: u32 = 30_000;
 
 /// The first keys of a prefix, at one revision.
 #[derive(Default)]
@@ -73,7 +73,7 @@ pub(crate) async fn read_keys(ids: &[String]) -> Result<KeySet, ApiError> {
             bytes += record.bytes.len();
             keys.insert(key_id::bytes(id).into_owned(), record.plan_value());
         }
-        if bytes > MOST_BYTES {
+        if bytes > MAX_BYTES {
             return Err(too_large());
         }
     }
@@ -86,8 +86,11 @@ pub(super) async fn list(prefix: &str, options: &str) -> Result<ListedKeySet, Ap
     let level = if is_leader_gone() { "&stale" } else { "" };
     let mut target = first.clone() + level;
     let (mut listed, mut bytes) = (ListedKeySet::default(), 0);
-    while listed.keys.len() < MOST_KEYS && bytes < MOST_BYTES {
-        let prepare = |it: FetchRequest| it.header("accept", "application/json").timeout(READ_MS);
+    while listed.keys.len() < MAX_KEYS && bytes < MAX_BYTES {
+        let prepare = |it: FetchRequest| {
+            it.header("accept", "application/json")
+                .timeout(READ_TIMEOUT_MS)
+        };
         let page: KeyPage = read_current_as(&target, prefix, prepare).await?.json()?;
         let mut last = String::new();
         for record in page.keys {
@@ -177,9 +180,9 @@ async fn writable_changes(
             escape(prefix)
         );
         let request = FetchRequest::get(target).header("accept", "application/json");
-        let reply = request.timeout(READ_MS).send().await?;
+        let reply = request.timeout(READ_TIMEOUT_MS).send().await?;
         *bytes += reply.body.len();
-        if *bytes > MOST_BYTES {
+        if *bytes > MAX_BYTES {
             return Err(too_large());
         }
         let mut page: DiffPage = reply.json()?;

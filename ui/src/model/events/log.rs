@@ -6,13 +6,13 @@ use super::row::EventRow;
 use crate::model::news::LiveEvent;
 
 /// Id of the first row from the stream. Rows from the history count down from here.
-const FIRST_LIVE: u64 = 1 << 40;
+const FIRST_LIVE_ID: u64 = 1 << 40;
 /// Rows that are kept however many events they have.
-const FEWEST_ROWS: usize = 8;
+const MIN_ROWS: usize = 8;
 /// A paused log keeps this multiple of its capacity: the paused rows, and the newest ones.
 const PAUSED_FACTOR: usize = 2;
 /// Averaging window of the rate, milliseconds.
-const RATE_MS: u64 = 5_000;
+const RATE_WINDOW_MS: u64 = 5_000;
 
 /// The rows, oldest first. Their ids rise.
 #[derive(Debug, Clone, Default)]
@@ -57,13 +57,13 @@ impl ChangeLog {
             }
             self.events += events.len();
             self.rows
-                .push_back(EventRow::new(FIRST_LIVE + self.live, events, now_ms));
+                .push_back(EventRow::new(FIRST_LIVE_ID + self.live, events, now_ms));
             self.live += 1;
         }
         let limit = self.capacity * self.held.map_or(1, |_| PAUSED_FACTOR);
         let held = self.held.map_or(0, |last| self.rows_until(last));
         while self.events > limit {
-            if self.rows.len() <= held + FEWEST_ROWS {
+            if self.rows.len() <= held + MIN_ROWS {
                 break;
             }
             let Some(dropped) = self.rows.remove(held) else {
@@ -110,7 +110,7 @@ impl ChangeLog {
             self.earlier += 1;
             self.events += events.len();
             self.rows
-                .push_front(EventRow::new(FIRST_LIVE - self.earlier, events, 0));
+                .push_front(EventRow::new(FIRST_LIVE_ID - self.earlier, events, 0));
         }
         self.next = next;
     }
@@ -124,7 +124,7 @@ impl ChangeLog {
     /// Returns an id that is at least that of every row, and below that of every later row.
     #[must_use]
     pub const fn newest(&self) -> u64 {
-        FIRST_LIVE + self.live - 1
+        FIRST_LIVE_ID + self.live - 1
     }
 
     /// Returns the number of rows with an id up to `id`.
@@ -136,7 +136,7 @@ impl ChangeLog {
     /// Returns the number of revisions per second over the last seconds.
     #[must_use]
     pub fn rate(&self, now_ms: u64) -> f64 {
-        let is_recent = |row: &&Arc<EventRow>| row.time_ms + RATE_MS > now_ms;
+        let is_recent = |row: &&Arc<EventRow>| row.time_ms + RATE_WINDOW_MS > now_ms;
         let recent = self.rows.iter().rev().take_while(is_recent);
         let count = recent.filter(|row| row.revision().is_some()).count();
         // At a high rate, the rows cover less than the window.
@@ -146,7 +146,7 @@ impl ChangeLog {
                 .max(now_ms)
                 .saturating_sub(first.time_ms)
                 .max(100),
-            _ => RATE_MS,
+            _ => RATE_WINDOW_MS,
         };
         count as f64 * 1_000.0 / span as f64
     }

@@ -5,12 +5,12 @@ use conclave_shared::{KeyVersion, api::events::KeyChange};
 use crate::model::{folder::rows::value_start, plan::value_of, value::secret::is_secret};
 
 /// Longest value that a row shows, bytes.
-const SHORT_BYTES: u64 = 24;
+const MAX_SHOWN_BYTES: u64 = 24;
 
 /// Returns whether the values of a change are worth reading for its row.
 #[must_use]
 pub fn are_short(change: &KeyChange) -> bool {
-    change.bytes.max(change.previous_bytes) <= Some(SHORT_BYTES) && !is_secret(&change.key, b"")
+    change.bytes.max(change.previous_bytes) <= Some(MAX_SHOWN_BYTES) && !is_secret(&change.key, b"")
 }
 
 /// Returns `None` unless both values are text, and among `versions`.

@@ -1,9 +1,9 @@
 //! Virtual scrolling: only the visible rows and a few around them are in the DOM.
 
 /// Extra rows rendered above and below the viewport.
-const AROUND: usize = 10;
+const SPARE_ROWS: usize = 10;
 /// Maximum number of rendered rows.
-pub const MOST: usize = 80;
+pub const MAX_ROWS: usize = 80;
 
 /// A list of equal-height rows, one of which may be expanded.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -60,13 +60,13 @@ impl List {
         } else {
             from.min(opened - self.more)
         };
-        let visible = ((height / self.row).ceil() as usize + 1).min(MOST - 2 * AROUND);
+        let visible = ((height / self.row).ceil() as usize + 1).min(MAX_ROWS - 2 * SPARE_ROWS);
         let last_first = self.rows.saturating_sub(visible);
         let first = ((from.max(0.0) / self.row) as usize).min(last_first);
-        let begin = first.saturating_sub(AROUND);
+        let begin = first.saturating_sub(SPARE_ROWS);
         RowRange {
             first: begin,
-            end: (first + visible + AROUND).min(self.rows),
+            end: (first + visible + SPARE_ROWS).min(self.rows),
             top: self.top(begin),
         }
     }
@@ -88,7 +88,7 @@ mod tests {
         for from in 0..5_000_u32 {
             let from = f64::from(from) * 28.0 - 7.0;
             let part = LIST.part(from, 600.0);
-            assert!(part.end - part.first <= MOST);
+            assert!(part.end - part.first <= MAX_ROWS);
             assert!(part.top <= from.max(0.0));
             let bottom = LIST.top(part.end);
             assert!(

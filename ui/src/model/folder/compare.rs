@@ -11,7 +11,7 @@ use super::names::moved;
 use crate::model::{key_id, plan::value_of};
 
 /// Differences that are listed at a time.
-pub const LISTED: usize = 100;
+pub const PAGE_DIFFERENCES: usize = 100;
 
 /// One key with its two values.
 #[derive(Debug, PartialEq, Eq)]

@@ -11,11 +11,11 @@ use super::names;
 use crate::model::{key_id, plan::counted, text::count};
 
 /// Largest file, and most bytes of all its names and values.
-pub const FILE_BYTES: u32 = 64 << 20;
-const DOTENV_BYTES: usize = 4 << 20;
+pub const MAX_FILE_BYTES: u32 = 64 << 20;
+const MAX_DOTENV_BYTES: usize = 4 << 20;
 /// Maximum number of source folders that are offered.
-const OFFERS: usize = 12;
-const FILE_KEYS: usize = 200_000;
+const MAX_OFFERS: usize = 12;
+const MAX_FILE_KEYS: usize = 200_000;
 const TOO_LARGE: &str =
     "the dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply";
 const OTHER_FORMAT: &str = "it is not a Conclave export, a JSON object or a .env file. For YAML, TOML, INI, .properties and exports of etcd or Consul, use the command conclave apply";
@@ -55,7 +55,7 @@ impl ImportFile {
     }
 
     fn read(name: &str, bytes: &[u8]) -> Result<Self, String> {
-        if bytes.len() > FILE_BYTES as usize {
+        if bytes.len() > MAX_FILE_BYTES as usize {
             return Err(TOO_LARGE.to_owned());
         }
         let text = decode(bytes)
@@ -93,7 +93,7 @@ impl ImportFile {
         if ["json", "jsonc", "yaml", "yml", "toml", "ini", "properties"].contains(&ending) {
             return Err(OTHER_FORMAT.to_owned());
         }
-        if text.len() > DOTENV_BYTES {
+        if text.len() > MAX_DOTENV_BYTES {
             return Err(
                 "the dashboard imports .env files of at most 4 MiB. Use the command conclave apply"
                     .to_owned(),
@@ -131,7 +131,7 @@ impl ImportFile {
 
     fn add(&mut self, key: FileKey) -> Result<(), String> {
         self.bytes += key.name.len() + key.value.bytes.len();
-        if self.bytes > FILE_BYTES as usize || self.keys.len() == FILE_KEYS {
+        if self.bytes > MAX_FILE_BYTES as usize || self.keys.len() == MAX_FILE_KEYS {
             return Err(TOO_LARGE.to_owned());
         }
         self.keys.push(key);
@@ -162,8 +162,12 @@ impl ImportFile {
                 .iter()
                 .all(|it| it.name.starts_with(prefix.as_bytes()))
         };
-        let mut sources =
-            Vec::from_iter([""].into_iter().chain(above).take(OFFERS).filter(is_shared));
+        let mut sources = Vec::from_iter(
+            [""].into_iter()
+                .chain(above)
+                .take(MAX_OFFERS)
+                .filter(is_shared),
+        );
         if !sources.contains(&folder) {
             sources.push(folder);
         }

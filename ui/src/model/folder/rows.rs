@@ -19,13 +19,13 @@ use crate::model::{
 /// Characters of a value that a row shows.
 const START_CHARS: usize = 80;
 /// Largest value that is read for its row, bytes.
-const READ_BYTES: u64 = 16 << 10;
+const MAX_READ_BYTES: u64 = 16 << 10;
 /// Bytes of known values that are read again to save a request.
-const REREAD_BYTES: u64 = 4 << 10;
+const MAX_REREAD_BYTES: u64 = 4 << 10;
 /// The reason why a row has no value yet.
 const UNREAD: &str = "not loaded";
 /// Keys of one page.
-const KEYS: usize = 50;
+const PAGE_KEYS: usize = 50;
 
 /// A key with the start of its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,11 @@ impl FolderKey {
             ..Self::of(record)
         };
         if key.start == Err("empty") && bytes > 0 {
-            key.start = Err(if bytes > READ_BYTES { "large" } else { UNREAD });
+            key.start = Err(if bytes > MAX_READ_BYTES {
+                "large"
+            } else {
+                UNREAD
+            });
         }
         if let Some(same) = known.iter().find(|it| it.is_same_version(&key)) {
             (key.start, key.written) = (same.start.clone(), same.written.clone());
@@ -124,7 +128,7 @@ pub fn unread_runs(keys: &[FolderKey]) -> Vec<Range<usize>> {
             continue;
         }
         match runs.last_mut() {
-            Some(run) if between <= REREAD_BYTES => run.end = at + 1,
+            Some(run) if between <= MAX_REREAD_BYTES => run.end = at + 1,
             _ => runs.push(at..at + 1),
         }
         between = 0;
@@ -186,12 +190,12 @@ impl FolderPage {
             folders.push(Subfolder { prefix, amount });
         }
         let row = |record: &Envelope| FolderKey::listed(record.clone(), known);
-        let keys: Vec<FolderKey> = listing.keys.iter().take(KEYS).map(row).collect();
+        let keys: Vec<FolderKey> = listing.keys.iter().take(PAGE_KEYS).map(row).collect();
         let after_keys = keys.last().and_then(|it| key_id::after(&it.id));
         let last_folder = listing.folders.last();
         let after_folders = last_folder.and_then(|it| key_id::after_prefix(&it.prefix));
         let next = match (after_keys, after_folders) {
-            (after_keys, _) if listing.keys.len() > KEYS => after_keys,
+            (after_keys, _) if listing.keys.len() > PAGE_KEYS => after_keys,
             _ if listing.next.is_none() => None,
             (Some(one), Some(other)) if key_id::order(&one, &other).is_lt() => Some(other),
             (one, other) => one.or(other),

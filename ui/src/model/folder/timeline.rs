@@ -12,9 +12,9 @@ use crate::model::{
 };
 
 /// Revisions on one page of the time line.
-pub const REVISIONS: usize = 100;
+pub const PAGE_REVISIONS: usize = 100;
 /// Keys that a revision names.
-const NAMED: usize = 4;
+const MAX_NAMED_KEYS: usize = 4;
 
 /// What one revision did to a folder, or several in a row that wrote only temporary keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -102,8 +102,8 @@ impl FolderTimeline {
             self.count(kind, &change);
         }
         self.fold(is_done);
-        if self.revisions.len() > REVISIONS {
-            self.revisions.truncate(REVISIONS);
+        if self.revisions.len() > PAGE_REVISIONS {
+            self.revisions.truncate(PAGE_REVISIONS);
             self.next = self.revisions.last().map(|it| it.first.to_string());
             return true;
         }
@@ -140,7 +140,7 @@ impl FolderTimeline {
                 last.verb = "changed";
             }
             last.ids.insert(0, id);
-            last.ids.truncate(NAMED);
+            last.ids.truncate(MAX_NAMED_KEYS);
             return;
         }
         self.revisions.push(TimelineRevision {

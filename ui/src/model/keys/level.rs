@@ -15,14 +15,14 @@ use super::{
 use crate::model::key_id;
 
 /// Up to this many changes are inserted one by one; more are merged in one pass.
-const FEW: usize = 8;
+const MAX_SINGLE_INSERTS: usize = 8;
 
 /// Entries loaded before the user has to ask for more.
-pub const FIRST_READ: usize = 200_000;
+pub const FIRST_READ_ENTRIES: usize = 200_000;
 /// A wanted entry that is not among this many is listed without those before it.
-const NEAR: usize = 1_000;
+const MAX_SEEK_ENTRIES: usize = 1_000;
 /// Up to this many entries, subfolders are shown first. A longer listing grows page by page, in byte order.
-const GROUPED: usize = 500;
+const MAX_GROUPED_ENTRIES: usize = 500;
 
 /// The entries of one folder.
 #[derive(Debug, Clone)]
@@ -68,7 +68,7 @@ impl Level {
             edge: Some(String::new()),
             count: None,
             meanwhile: None,
-            most: FIRST_READ,
+            most: FIRST_READ_ENTRIES,
             failure: None,
         }
     }
@@ -115,7 +115,7 @@ impl Level {
 
     /// Raises the entry limit so that loading resumes.
     pub fn read_on(&mut self) {
-        self.most = self.entries.len() + FIRST_READ;
+        self.most = self.entries.len() + FIRST_READ_ENTRIES;
     }
 
     /// Makes the listing reach an entry, without loading many entries before it.
@@ -130,7 +130,11 @@ impl Level {
             next: Some(start.to_owned()),
             edge: Some(start.to_owned()),
             count: self.count,
-            most: if start.is_empty() { FIRST_READ } else { 1 },
+            most: if start.is_empty() {
+                FIRST_READ_ENTRIES
+            } else {
+                1
+            },
             ..Self::new(&self.prefix, &self.delimiter)
         };
     }
@@ -146,7 +150,7 @@ impl Level {
         if self.covers(&name) {
             return;
         }
-        if self.entries.len() > NEAR || self.is_held() {
+        if self.entries.len() > MAX_SEEK_ENTRIES || self.is_held() {
             self.list_from(&name);
         } else {
             self.wanted = Some(name);
@@ -348,7 +352,7 @@ impl Level {
         let all = 0..self.entries.len();
         let is_key = move |at: &usize| matches!(self.entries[*at].what, EntryKind::Key { .. });
         let folders = all.clone().filter(move |at| !is_key(at));
-        let is_grouped = self.is_whole() && !self.has_earlier() && all.len() <= GROUPED;
+        let is_grouped = self.is_whole() && !self.has_earlier() && all.len() <= MAX_GROUPED_ENTRIES;
         is_grouped.then(|| folders.chain(all.filter(is_key)))
     }
 
@@ -427,7 +431,7 @@ impl Level {
 
     /// Applies `delta` to the entries; `None` removes an entry.
     fn settle(&mut self, delta: BTreeMap<String, Option<EntryKind>>) {
-        if delta.len() <= FEW {
+        if delta.len() <= MAX_SINGLE_INSERTS {
             for (name, what) in delta {
                 match (self.find(&name), what) {
                     (Ok(at), Some(what)) => self.entries[at].what = what,

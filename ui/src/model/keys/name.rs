@@ -47,7 +47,7 @@ pub fn name_doubt(name: &str) -> Option<String> {
 ///
 /// A message that describes the valid range and format.
 pub fn ttl_seconds(text: &str) -> Result<u64, String> {
-    const YEAR: u64 = 365 * 86_400;
+    const YEAR_S: u64 = 365 * 86_400;
     let text = text.trim();
     let digits = text.trim_end_matches(|last: char| !last.is_ascii_digit());
     let unit = match text[digits.len()..].trim() {
@@ -60,7 +60,7 @@ pub fn ttl_seconds(text: &str) -> Result<u64, String> {
     let number: Option<u64> = digits.parse().ok();
     let seconds = unit.and_then(|unit| number?.checked_mul(unit));
     seconds
-        .filter(|seconds| (1..=YEAR).contains(seconds))
+        .filter(|seconds| (1..=YEAR_S).contains(seconds))
         .ok_or_else(|| "Enter a TTL from 1 s to 365 d, such as 90s, 10m, 2h or 1d.".to_owned())
 }
 

@@ -10,6 +10,7 @@ use super::{
 };
 use conclave_shared::api::listing::Folder;
 use conclave_shared::{Envelope, KeyPage};
+use conclave_test_support::Random;
 
 /// Keys of a node with their revisions and sizes.
 #[derive(Default, Clone)]
@@ -336,30 +337,17 @@ fn an_answer_to_an_older_question_is_not_taken() {
     assert_eq!(written(&tree), ["b"]);
 }
 
-/// A seeded random number generator (`SplitMix64`), so that failures are reproducible.
-struct TreeRandom(u64);
-
-impl TreeRandom {
-    fn below(&mut self, most: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        usize::try_from((z ^ (z >> 31)) % most as u64).unwrap()
-    }
-
-    fn key(&mut self) -> String {
-        let depth = 1 + self.below(3);
-        let segments: Vec<String> = (0..depth)
-            .map(|_| ["", "a", "b", "ü", "🗝"][self.below(5)].to_owned())
-            .collect();
-        format!("{}{}", segments.join("/"), self.below(4))
-    }
+fn random_key(random: &mut Random) -> String {
+    let depth = 1 + random.below(3);
+    let segments: Vec<&str> = (0..depth)
+        .map(|_| random.pick(&["", "a", "b", "ü", "🗝"]))
+        .collect();
+    format!("{}{}", segments.join("/"), random.below(4))
 }
 
 /// Simulated traffic between a tree and its node.
 struct TreeScenario {
-    chance: TreeRandom,
+    random: Random,
     node: FakeKeys,
     tree: Tree,
     /// Changes not yet delivered to the tree.
@@ -371,17 +359,17 @@ struct TreeScenario {
 
 impl TreeScenario {
     fn step(&mut self) {
-        match self.chance.below(12) {
+        match self.random.below(12) {
             0..=3 => {
-                let key = self.chance.key();
-                let change = self.node.put(&key, self.chance.below(9) as u64);
+                let key = random_key(&mut self.random);
+                let change = self.node.put(&key, self.random.below(9) as u64);
                 self.news.push_back(change);
             }
             4..=5 => {
                 let keys: Vec<String> = self.node.keys.keys().cloned().collect();
-                let many = if self.chance.below(8) == 0 { 20 } else { 1 };
+                let many = if self.random.below(8) == 0 { 20 } else { 1 };
                 for _ in 0..many.min(keys.len()) {
-                    let key = &keys[self.chance.below(keys.len())];
+                    let key = &keys[self.random.below(keys.len())];
                     self.news.extend(self.node.delete(key));
                 }
             }
@@ -393,21 +381,21 @@ impl TreeScenario {
                 self.pending.extend(requested);
             }
             8 if !self.pending.is_empty() => {
-                let at = self.chance.below(self.pending.len());
+                let at = self.random.below(self.pending.len());
                 let one = self.pending.remove(at);
                 let page = self.node.page(&one.level, "/", &one.start);
                 self.answers.push((one, page));
             }
             9 if !self.answers.is_empty() => {
-                let at = self.chance.below(self.answers.len());
+                let at = self.random.below(self.answers.len());
                 let (one, page) = self.answers.remove(at);
                 self.tree.put_page(&one.level, one.number, page);
             }
             10 => {
                 let folders = ["a/", "b/", "a/b/", "/", "ü/", "🗝/a/"];
-                self.tree.toggle(folders[self.chance.below(folders.len())]);
+                self.tree.toggle(folders[self.random.below(folders.len())]);
             }
-            11 => match self.chance.below(4) {
+            11 => match self.random.below(4) {
                 0 => self.tree.refresh(),
                 1 => {
                     let doubt = self.tree.doubt();
@@ -427,7 +415,7 @@ impl TreeScenario {
     }
 
     fn observe(&mut self) {
-        let some = 1 + self.chance.below(self.news.len() + 1);
+        let some = 1 + self.random.below(self.news.len() + 1);
         let received: Vec<KeyUpdate> = self.news.drain(..some.min(self.news.len())).collect();
         self.tree.apply(&received);
     }
@@ -437,7 +425,7 @@ impl TreeScenario {
 fn in_the_end_the_rows_are_those_of_a_new_tree() {
     for seed in 0..400 {
         let mut story = TreeScenario {
-            chance: TreeRandom(seed),
+            random: Random::new(seed),
             node: FakeKeys::default(),
             tree: Tree::new("", "/", &[], 0),
             news: VecDeque::new(),

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 /// Maximum number of rendered rows, not counting the focused row.
-const MOST: usize = 76;
+const MAX_ROWS: usize = 76;
 /// Extra rows rendered above and below the viewport.
-const SPARE: usize = 16;
+const SPARE_ROWS: usize = 16;
 
 /// The list's viewport, in pixels.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -21,8 +21,8 @@ impl Viewport {
     /// Returns the rows to render in a list of `count` rows.
     #[must_use]
     pub fn rows(&self, count: usize) -> Range<usize> {
-        let shown = (whole(self.height / self.row) + 2).min(MOST);
-        let spare = SPARE.min((MOST - shown) / 2);
+        let shown = (whole(self.height / self.row) + 2).min(MAX_ROWS);
+        let spare = SPARE_ROWS.min((MAX_ROWS - shown) / 2);
         let first = self.first().min(count.saturating_sub(shown));
         first.saturating_sub(spare)..(first + shown + spare).min(count)
     }
@@ -103,7 +103,7 @@ mod tests {
                 for count in [0, 1, 20, 100_000] {
                     let viewport = viewport(top, height);
                     let made = viewport.rows(count);
-                    assert!(made.len() <= MOST && made.end <= count, "{made:?}");
+                    assert!(made.len() <= MAX_ROWS && made.end <= count, "{made:?}");
                     let end = viewport.px(count).min(top + height.min(2_000.0));
                     if top < end && top + height <= viewport.px(count) {
                         assert!(viewport.px(made.start) <= top, "{made:?}");

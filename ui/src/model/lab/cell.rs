@@ -11,9 +11,9 @@ use crate::model::{
 };
 
 /// Characters of a value that a cell shows.
-const SHORT: usize = 24;
+const MAX_SHOWN_CHARS: usize = 24;
 /// Bytes that a cell shows before the place where the values differ.
-const BEFORE_DIFFERENCE: usize = 8;
+const CONTEXT_BYTES: usize = 8;
 
 /// Describes a read level's guarantee.
 #[must_use]
@@ -165,12 +165,12 @@ impl LabRead {
 /// Returns a part of a value as one line. It includes the byte `common`, where the values begin to differ.
 #[must_use]
 pub fn short(value: &str, common: usize) -> String {
-    let start = value.floor_char_boundary(common.saturating_sub(BEFORE_DIFFERENCE));
+    let start = value.floor_char_boundary(common.saturating_sub(CONTEXT_BYTES));
     let mut letters = value[start..]
         .chars()
         .map(|it| if it.is_control() { ' ' } else { it });
     let mut short = String::from(if start > 0 { "…" } else { "" });
-    short.extend(letters.by_ref().take(SHORT));
+    short.extend(letters.by_ref().take(MAX_SHOWN_CHARS));
     short.extend(letters.next().map(|_| '…'));
     short
 }
@@ -255,6 +255,9 @@ pub(super) mod tests {
     #[test]
     fn a_long_value_is_cut_and_lines_are_one() {
         assert_eq!(short("a\nb", 0), "a b");
-        assert_eq!(short(&"ü".repeat(30), 0).chars().count(), SHORT + 1);
+        assert_eq!(
+            short(&"ü".repeat(30), 0).chars().count(),
+            MAX_SHOWN_CHARS + 1
+        );
     }
 }

@@ -10,10 +10,10 @@ pub use verdict::{MemberReads, verdict};
 pub const PROBE_KEY: &str = "lab/probe";
 /// Timeout of a stale read, milliseconds. After it, the member counts as unreachable from this
 /// browser.
-pub const REACH_LIMIT_MS: u32 = 2_000;
+pub const REACH_TIMEOUT_MS: u32 = 2_000;
 /// Response timeout for a reachable member, milliseconds. A node without a leader returns an error
 /// sooner.
-pub const ANSWER_LIMIT_MS: u32 = 6_000;
+pub const ANSWER_TIMEOUT_MS: u32 = 6_000;
 
 /// Returns the key's counter plus one; `None` if the value is not a counter, so the lab must not
 /// overwrite it.

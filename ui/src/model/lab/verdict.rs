@@ -8,9 +8,9 @@ use super::cell::{Cell, LabRead};
 use crate::model::text::listed;
 
 /// Indexes into `MemberReads::cells`.
-const STALE: usize = 0;
-const DEFAULT: usize = 1;
-const CONSISTENT: usize = 2;
+const STALE_INDEX: usize = 0;
+const DEFAULT_INDEX: usize = 1;
+const CONSISTENT_INDEX: usize = 2;
 
 /// One member's answers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -24,7 +24,7 @@ pub struct MemberReads {
 impl MemberReads {
     fn is_cut_off(&self) -> bool {
         let refuses = matches!(
-            self.cells[CONSISTENT],
+            self.cells[CONSISTENT_INDEX],
             Cell::Refused {
                 code: Some(
                     ErrorCode::NoLeader | ErrorCode::OutcomeUnknown | ErrorCode::NotCaughtUp
@@ -32,11 +32,13 @@ impl MemberReads {
                 ..
             }
         );
-        refuses && self.cells[STALE].read().is_some() && self.cells[DEFAULT].read().is_none()
+        refuses
+            && self.cells[STALE_INDEX].read().is_some()
+            && self.cells[DEFAULT_INDEX].read().is_none()
     }
 
     fn is_out_of_reach(&self) -> bool {
-        matches!(self.cells[STALE], Cell::OutOfReach { .. })
+        matches!(self.cells[STALE_INDEX], Cell::OutOfReach { .. })
     }
 }
 
@@ -45,7 +47,7 @@ impl MemberReads {
 pub fn confirmed(lines: &[MemberReads]) -> Option<&LabRead> {
     lines
         .iter()
-        .flat_map(|line| &line.cells[DEFAULT..])
+        .flat_map(|line| &line.cells[DEFAULT_INDEX..])
         .filter_map(Cell::read)
         .max_by_key(|read| read.state)
 }
@@ -122,7 +124,7 @@ impl ReadPattern {
     fn of(line: &MemberReads, newest: Option<&LabRead>) -> Self {
         let reads = || line.cells.iter().filter_map(Cell::read);
         let differs = |read: &LabRead| newest.is_some_and(|it| it.revision != read.revision);
-        let is_old = line.cells[STALE]
+        let is_old = line.cells[STALE_INDEX]
             .read()
             .is_some_and(|it| differs(it) && Some(it.state) < newest.map(|it| it.state));
         match reads().count() {

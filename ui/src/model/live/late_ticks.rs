@@ -1,7 +1,7 @@
 //! Tells a long task of the page from a silence of its node.
 
 /// A longer gap between two ticks means that the page was busy or asleep, milliseconds.
-const LATE_MS: f64 = 1_500.0;
+const MAX_TICK_GAP_MS: f64 = 1_500.0;
 
 /// The page's timer ticks. After a long task, the timer can run before the messages that have arrived
 /// meanwhile are read.
@@ -16,7 +16,7 @@ impl LateTicks {
     /// every tick of a hidden tab can be late.
     pub fn skips(&mut self, now_ms: f64) -> bool {
         let last_ms = self.last_ms.replace(now_ms);
-        let is_late = last_ms.is_some_and(|last| now_ms - last > LATE_MS);
+        let is_late = last_ms.is_some_and(|last| now_ms - last > MAX_TICK_GAP_MS);
         self.was_skipped = is_late && !self.was_skipped;
         self.was_skipped
     }

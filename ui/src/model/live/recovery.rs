@@ -1,9 +1,9 @@
 //! Reports once how many entries a node caught up after an outage.
 
-use super::trouble::NEWS_FROM_MS;
+use super::trouble::NOTABLE_OUTAGE_MS;
 
 /// Heartbeats to wait for after an outage. The first may still carry a cluster view from before it.
-const HEARTBEATS: u32 = 2;
+const MIN_HEARTBEATS: u32 = 2;
 
 /// One observation of the node.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -83,7 +83,7 @@ impl RecoveryPhase {
         match self {
             Self::Well => (Self::Well, None),
             // Too short for the user to have noticed.
-            Self::Ill(downtime) if look.at_ms - downtime.since_ms < NEWS_FROM_MS => {
+            Self::Ill(downtime) if look.at_ms - downtime.since_ms < NOTABLE_OUTAGE_MS => {
                 (Self::Well, None)
             }
             Self::Ill(from) => {
@@ -102,7 +102,9 @@ impl RecoveryPhase {
                 reported_ms,
             } => {
                 let heartbeats = heartbeats + u32::from(reported_ms != look.reported_ms);
-                if heartbeats >= HEARTBEATS && look.goal.is_some_and(|goal| look.applied >= goal) {
+                if heartbeats >= MIN_HEARTBEATS
+                    && look.goal.is_some_and(|goal| look.applied >= goal)
+                {
                     let recovered = CatchUp {
                         entries: look.applied.saturating_sub(from.applied),
                         took_ms: look.at_ms - healed_ms,

@@ -19,16 +19,16 @@ use crate::model::{
 /// Delays between attempts, milliseconds; the last one repeats.
 const BACKOFF_MS: [f64; 3] = [500.0, 1_000.0, 2_000.0];
 /// A connection that stays open this long resets the backoff, milliseconds.
-const STEADY_MS: f64 = 2_000.0;
+const MIN_STEADY_MS: f64 = 2_000.0;
 /// Silence after which a connection counts as broken, milliseconds; a heartbeat is due every
 /// second.
-pub const SILENT_MS: f64 = 5_000.0;
+pub const SILENCE_TIMEOUT_MS: f64 = 5_000.0;
 /// Disconnections shorter than this are not shown, milliseconds.
 pub const GRACE_MS: f64 = 1_000.0;
 /// Silence after which the node counts as offline, milliseconds.
-pub const OFFLINE_MS: f64 = 30_000.0;
+pub const OFFLINE_AFTER_MS: f64 = 30_000.0;
 /// How long a hidden tab keeps its stream open, milliseconds.
-pub const HIDDEN_MS: f64 = 5_000.0;
+pub const HIDDEN_TIMEOUT_MS: f64 = 5_000.0;
 
 /// The connection's state. `since` is when the state was entered.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -178,16 +178,16 @@ impl Resume {
     pub fn tick(&mut self, now_ms: f64, chance: f64) {
         if self
             .hidden_ms
-            .is_some_and(|since| now_ms - since >= HIDDEN_MS)
+            .is_some_and(|since| now_ms - since >= HIDDEN_TIMEOUT_MS)
         {
             self.pause();
         }
         match self.stage {
             Stage::Waiting(until) if now_ms >= until => self.open(now_ms),
-            Stage::Opening { since } if now_ms - since >= SILENT_MS => {
+            Stage::Opening { since } if now_ms - since >= SILENCE_TIMEOUT_MS => {
                 self.fail(now_ms, chance, Hangup::Broken);
             }
-            Stage::Open { .. } if now_ms - self.last_contact_ms >= SILENT_MS => {
+            Stage::Open { .. } if now_ms - self.last_contact_ms >= SILENCE_TIMEOUT_MS => {
                 // Backdate the outage so that it is shown at once.
                 self.trouble_ms = Some(self.last_contact_ms);
                 self.fail(now_ms, chance, Hangup::Broken);
@@ -237,7 +237,7 @@ impl Resume {
     pub fn see(&mut self, now_ms: f64) {
         self.hidden_ms = None;
         // After a sleep the browser may still take a dead connection for an open one.
-        self.hurry(now_ms, SILENT_MS);
+        self.hurry(now_ms, SILENCE_TIMEOUT_MS);
     }
 
     /// Handles the browser going online or offline.
@@ -375,7 +375,7 @@ impl Resume {
     }
 
     fn fail(&mut self, now_ms: f64, chance: f64, end: Hangup) {
-        if matches!(self.stage, Stage::Open { since } if now_ms - since >= STEADY_MS) {
+        if matches!(self.stage, Stage::Open { since } if now_ms - since >= MIN_STEADY_MS) {
             self.attempts = 0;
         }
         self.trouble_ms.get_or_insert(now_ms);
@@ -459,7 +459,7 @@ impl Resume {
             (Stage::Paused, _) => StreamStatus::Paused,
             (Stage::Open { .. }, None) => StreamStatus::Live,
             (_, Some(since)) => {
-                let is_old = now_ms - since >= OFFLINE_MS;
+                let is_old = now_ms - since >= OFFLINE_AFTER_MS;
                 if is_old || !self.is_online {
                     StreamStatus::Offline
                 } else if now_ms - since >= GRACE_MS {

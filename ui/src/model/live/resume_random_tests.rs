@@ -1,22 +1,10 @@
 //! Randomised test: every change arrives once or is reported in a gap, however the stream breaks.
 
 use conclave_shared::api::events::KeyChange;
+use conclave_test_support::Random;
 
 use super::tests::{hello, keys, put};
 use super::*;
-
-/// A seeded random number generator.
-struct Prng(u64);
-
-impl Prng {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % limit
-    }
-}
 
 /// A node's history: revision `at * 3 + 5` has `at % 3 + 1` changes.
 struct FakeLog {
@@ -46,10 +34,10 @@ impl FakeLog {
 }
 
 #[test]
-fn every_revision_comes_once_or_in_a_gap_whatever_happens_f_7() {
+fn every_revision_comes_once_or_in_a_gap_whatever_happens() {
     for seed in 0..300 {
         println!("seed {seed}");
-        one_life(&mut Prng(seed));
+        one_life(&mut Random::new(seed));
     }
 }
 
@@ -67,7 +55,7 @@ struct Tab {
 
 impl Tab {
     /// Performs the tab's pending action; the node may refuse the connection.
-    fn connect(&mut self, chance: &mut Prng, now: f64, is_calm: bool) {
+    fn connect(&mut self, random: &mut Random, now: f64, is_calm: bool) {
         let Some(action) = self.resume.take_action() else {
             return;
         };
@@ -79,10 +67,10 @@ impl Tab {
         let since = target.split_once("since=");
         let since = since.map(|(_, revision)| revision.parse::<u64>().unwrap());
         if since.is_some_and(|since| since + 1 < self.node.oldest) {
-            let oldest = (chance.below(8) > 0).then_some(self.node.oldest);
+            let oldest = (random.below(8) > 0).then_some(self.node.oldest);
             let brought = self.resume.ended(now, 0.0, number, Hangup::Gone(oldest));
             self.events.extend(brought.news);
-        } else if !is_calm && chance.below(4) == 0 {
+        } else if !is_calm && random.below(4) == 0 {
             self.resume.ended(now, 0.0, number, Hangup::Refused(503));
         } else {
             let from = since.unwrap_or(FakeLog::revision(self.node.changes));
@@ -95,15 +83,15 @@ impl Tab {
     }
 
     /// Simulates a write and queues its events on the open stream, if any.
-    fn write(&mut self, chance: &mut Prng) {
+    fn write(&mut self, random: &mut Random) {
         self.node.changes += 1;
         let newest = FakeLog::revision(self.node.changes - 1);
         if let Some((_, rest)) = &mut self.connection {
             rest.extend(self.node.stream(newest - 1).split_off(1));
         }
-        if chance.below(40) == 0 {
+        if random.below(40) == 0 {
             self.node.oldest =
-                FakeLog::revision(self.node.changes).saturating_sub(chance.below(20));
+                FakeLog::revision(self.node.changes).saturating_sub(random.number() % 20);
         }
     }
 
@@ -117,7 +105,7 @@ impl Tab {
     }
 }
 
-fn one_life(chance: &mut Prng) {
+fn one_life(random: &mut Random) {
     let mut now = 0.0;
     let mut life = Tab {
         node: FakeLog {
@@ -134,11 +122,11 @@ fn one_life(chance: &mut Prng) {
     for step in 0..400 {
         now += 40.0;
         let is_calm = step > 340;
-        life.connect(chance, now, is_calm);
-        if chance.below(3) == 0 && !is_calm {
-            life.write(chance);
+        life.connect(random, now, is_calm);
+        if random.below(3) == 0 && !is_calm {
+            life.write(random);
         }
-        match chance.below(if is_calm { 1 } else { 12 }) {
+        match random.below(if is_calm { 1 } else { 12 }) {
             1 => {
                 let brought = life.resume.ended(now, 0.0, life.number, Hangup::Broken);
                 life.events.extend(brought.news);
@@ -158,7 +146,7 @@ fn one_life(chance: &mut Prng) {
                 life.resume.see(now);
                 life.receive(now, usize::MAX);
             }
-            _ => life.receive(now, usize::try_from(chance.below(6)).unwrap()),
+            _ => life.receive(now, random.below(6)),
         }
         life.resume.tick(now, 0.0);
     }

@@ -120,7 +120,7 @@ fn attempts_are_counted_and_become_rarer_up_to_two_seconds() {
         let count = u32::try_from(attempt).unwrap() + 1;
         match now - 3_000.0 {
             gone if gone < GRACE_MS => assert_eq!(resume.connection(), StreamStatus::Live),
-            gone if gone < OFFLINE_MS => {
+            gone if gone < OFFLINE_AFTER_MS => {
                 assert_eq!(resume.connection(), StreamStatus::Reconnecting(count));
             }
             _ => assert_eq!(resume.connection(), StreamStatus::Offline),
@@ -147,7 +147,7 @@ fn an_attempt_that_nobody_answers_ends() {
     resume.ended(3_000.0, 0.0, number, Hangup::Broken);
     resume.tick(3_400.0, 0.0);
     opened(&mut resume);
-    resume.tick(3_400.0 + SILENT_MS, 0.0);
+    resume.tick(3_400.0 + SILENCE_TIMEOUT_MS, 0.0);
     assert_eq!(resume.take_action(), Some(Action::Close));
     assert_eq!(resume.connection(), StreamStatus::Reconnecting(2));
 }

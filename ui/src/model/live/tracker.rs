@@ -13,7 +13,7 @@ pub const RETRY_FOR_MS: f64 = 5_000.0;
 /// How long after the first failure the outcome is still queried, milliseconds.
 pub const ASK_FOR_MS: f64 = 15_000.0;
 /// Wait before the next attempt, milliseconds.
-pub const PAUSE_MS: u32 = 300;
+pub const RETRY_DELAY_MS: u32 = 300;
 
 /// The progress shown while a write is in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +80,9 @@ impl WriteTracker {
             };
         }
         match (self.is_open, is_transient(failure)) {
-            (_, true) if !is_late => WriteStep::Send { after_ms: PAUSE_MS },
+            (_, true) if !is_late => WriteStep::Send {
+                after_ms: RETRY_DELAY_MS,
+            },
             (true, true) => settle_now(),
             // Refused before the request id was checked, so the earlier attempt's outcome is still
             // unknown.
@@ -98,7 +100,9 @@ impl WriteTracker {
                 WriteStep::Send { after_ms: 0 }
             }
             _ if self.is_later_than(now_ms, RETRY_FOR_MS) => settle_now(),
-            _ => WriteStep::Send { after_ms: PAUSE_MS },
+            _ => WriteStep::Send {
+                after_ms: RETRY_DELAY_MS,
+            },
         }
     }
 
@@ -113,7 +117,9 @@ impl WriteTracker {
             }
             Some(response) if response.status == RequestStatus::NotApplied => WriteStep::Refused,
             _ if self.is_later_than(now_ms, ASK_FOR_MS) => WriteStep::Unknown,
-            _ => WriteStep::Settle { after_ms: PAUSE_MS },
+            _ => WriteStep::Settle {
+                after_ms: RETRY_DELAY_MS,
+            },
         }
     }
 
@@ -121,7 +127,9 @@ impl WriteTracker {
     fn as_known(&self, is_late: bool) -> Option<WriteStep> {
         let known = self.known.as_ref()?;
         if !is_late {
-            return Some(WriteStep::Send { after_ms: PAUSE_MS });
+            return Some(WriteStep::Send {
+                after_ms: RETRY_DELAY_MS,
+            });
         }
         Some(match (&known.outcome, known.status) {
             (Some(outcome), RequestStatus::Applied) => WriteStep::Applied(outcome.clone()),
@@ -200,12 +208,16 @@ mod tests {
         let none = refused(ErrorCode::NoLeader);
         assert_eq!(
             tracker.failed(100.0, &none),
-            WriteStep::Send { after_ms: PAUSE_MS }
+            WriteStep::Send {
+                after_ms: RETRY_DELAY_MS
+            }
         );
         assert_eq!(tracker.phase(), WritePhase::Retrying);
         assert_eq!(
             tracker.failed(5_000.0, &none),
-            WriteStep::Send { after_ms: PAUSE_MS }
+            WriteStep::Send {
+                after_ms: RETRY_DELAY_MS
+            }
         );
         assert_eq!(tracker.failed(5_100.0, &none), WriteStep::Refused);
     }
@@ -236,7 +248,9 @@ mod tests {
         let unknown = response(RequestStatus::Unknown, None);
         assert_eq!(
             tracker.looked_up(10.0, unknown),
-            WriteStep::Send { after_ms: PAUSE_MS }
+            WriteStep::Send {
+                after_ms: RETRY_DELAY_MS
+            }
         );
     }
 
@@ -247,7 +261,9 @@ mod tests {
         let none = refused(ErrorCode::NoLeader);
         assert_eq!(
             tracker.failed(900.0, &none),
-            WriteStep::Send { after_ms: PAUSE_MS }
+            WriteStep::Send {
+                after_ms: RETRY_DELAY_MS
+            }
         );
         assert_eq!(
             tracker.failed(5_000.0, &none),
@@ -296,7 +312,9 @@ mod tests {
         tracker.failed(0.0, &lost());
         assert_eq!(
             tracker.looked_up(4_000.0, None),
-            WriteStep::Send { after_ms: PAUSE_MS }
+            WriteStep::Send {
+                after_ms: RETRY_DELAY_MS
+            }
         );
         assert_eq!(
             tracker.looked_up(6_000.0, None),
@@ -304,7 +322,9 @@ mod tests {
         );
         assert_eq!(
             tracker.settled(7_000.0, None),
-            WriteStep::Settle { after_ms: PAUSE_MS }
+            WriteStep::Settle {
+                after_ms: RETRY_DELAY_MS
+            }
         );
         assert_eq!(tracker.settled(15_000.0, None), WriteStep::Unknown);
     }

@@ -16,9 +16,9 @@ use crate::model::{
 };
 
 /// Time for which a node may lack a leader before the page calls it trouble, milliseconds.
-pub const ELECTION_MS: u64 = 1_000;
+pub const MAX_ELECTION_MS: u64 = 1_000;
 /// Shortest outage whose recovery is announced, milliseconds.
-pub const NEWS_FROM_MS: f64 = 1_000.0;
+pub const NOTABLE_OUTAGE_MS: f64 = 1_000.0;
 /// The HTTP status that the log-in screen handles.
 const UNAUTHORIZED: u16 = 401;
 const LAST_KNOWN: &str = "This page shows the last known state, and cannot write.";

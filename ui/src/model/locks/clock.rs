@@ -1,7 +1,7 @@
 //! A monotonic clock for this tab's deadlines that includes time spent in system sleep.
 
 /// A difference above this between the wall and monotonic clocks counts as sleep, milliseconds.
-const SLEPT_MS: f64 = 250.0;
+const MIN_SLEEP_MS: f64 = 250.0;
 
 /// The browser's monotonic clock may stop during sleep; the wall clock keeps running but can be
 /// adjusted. This clock follows whichever advanced more, so deadlines expire early rather than
@@ -18,7 +18,7 @@ impl Clock {
         if let Some((last_monotonic, last_wall)) = self.last {
             let passed = (monotonic - last_monotonic).max(0.0);
             let on_wall = wall - last_wall;
-            self.now += if on_wall > passed + SLEPT_MS {
+            self.now += if on_wall > passed + MIN_SLEEP_MS {
                 on_wall
             } else {
                 passed

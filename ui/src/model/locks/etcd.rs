@@ -8,7 +8,7 @@ use conclave_shared::{Envelope, api::lease::LeaseInfo};
 use crate::model::{folder::rows::FolderKey, key_id};
 
 /// Waiters that are listed for one queue.
-const WAITERS: usize = 100;
+const MAX_WAITERS: usize = 100;
 
 /// Returns the id of the folder `NAME/`, if the key `id` under `lease` is a place in a queue.
 #[must_use]
@@ -33,12 +33,12 @@ fn name_of(folder: &str) -> String {
 /// Names the locks and elections that a lease holds or waits for; empty if there are none.
 #[must_use]
 pub fn held_by(lease: &LeaseInfo) -> String {
-    const NAMED: usize = 10;
+    const MAX_NAMED_KEYS: usize = 10;
     let keys = key_id::of_lease(lease);
     let mut folders = keys.iter().filter_map(|id| queue_of(id, &lease.id));
     let mut names: Vec<String> = folders
         .by_ref()
-        .take(NAMED)
+        .take(MAX_NAMED_KEYS)
         .map(|it| name_of(&it))
         .collect();
     names.extend(folders.next().map(|_| "and more".to_owned()));
@@ -120,7 +120,7 @@ impl EtcdQueue {
                     warning,
                 },
             );
-            contenders.truncate(WAITERS + 1);
+            contenders.truncate(MAX_WAITERS + 1);
         }
         Self {
             folder,
@@ -185,7 +185,10 @@ mod tests {
     fn a_long_queue_keeps_its_oldest_keys() {
         let records = (1..=300).map(|it| record(&format!("a/{it:x}"), Some(it), 301 - it, "me"));
         let queue = EtcdQueue::of("a/".to_owned(), records.collect());
-        assert_eq!((queue.waiting, queue.contenders.len()), (299, WAITERS + 1));
+        assert_eq!(
+            (queue.waiting, queue.contenders.len()),
+            (299, MAX_WAITERS + 1)
+        );
         assert_eq!(queue.contenders[0].create_revision, 1);
         assert!(queue.is_election);
     }

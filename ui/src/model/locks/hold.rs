@@ -11,11 +11,11 @@ use crate::model::{failure::UserMessage, text::age};
 
 /// How long an acquire request is retried, milliseconds. Retries share an id, so they are
 /// idempotent.
-const CLAIM_MS: f64 = 10_000.0;
+const CLAIM_TIMEOUT_MS: f64 = 10_000.0;
 /// Minimum and maximum delay before retrying a request that got no response.
-const AGAIN_MS: (f64, f64) = (150.0, 1_000.0);
+const RETRY_DELAYS_MS: (f64, f64) = (150.0, 1_000.0);
 /// Longest time between two renewals, milliseconds.
-const LONGEST_MS: f64 = 10_000.0;
+const MAX_RENEW_INTERVAL_MS: f64 = 10_000.0;
 
 /// This tab's claim on one lock, from the acquire request until release or loss.
 #[derive(Debug, Clone, PartialEq)]
@@ -167,7 +167,7 @@ impl TabClaim {
         if !self.is_open() || self.requested_at.is_some() || now < self.due {
             return None;
         }
-        if self.session.is_none() && now - self.since > CLAIM_MS {
+        if self.session.is_none() && now - self.since > CLAIM_TIMEOUT_MS {
             let text = "No response. If the lock was granted, it expires after its TTL.";
             self.state = HoldState::Over(text.into());
             return None;
@@ -239,7 +239,7 @@ impl TabClaim {
             }
             ClaimReply::Lost { newer } => self.lose(self.token(), newer, now, "expired"),
             ClaimReply::Nothing(_) => {
-                self.due = now + (third / 2.0).clamp(AGAIN_MS.0, AGAIN_MS.1);
+                self.due = now + (third / 2.0).clamp(RETRY_DELAYS_MS.0, RETRY_DELAYS_MS.1);
                 if let HoldState::Held { is_unsure, .. } = &mut self.state {
                     *is_unsure = true;
                 }
@@ -378,7 +378,7 @@ impl TabClaim {
 /// The renewal interval: a third of the TTL, to leave time for retries. It is capped because, with
 /// lock events filtered out, only a renewal reveals a grant or a loss.
 fn third(ttl_ms: u64) -> f64 {
-    (millis(ttl_ms) / 3.0).min(LONGEST_MS)
+    (millis(ttl_ms) / 3.0).min(MAX_RENEW_INTERVAL_MS)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a TTL is at most an hour")]
@@ -518,7 +518,7 @@ mod tests {
             hold.answered(ClaimReply::Nothing("no leader".into()), now);
             now += 1_000.0;
         }
-        assert!(matches!(hold.state, HoldState::Over(_)) && now > CLAIM_MS);
+        assert!(matches!(hold.state, HoldState::Over(_)) && now > CLAIM_TIMEOUT_MS);
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub struct ChartLine<'a> {
 }
 
 /// Maximum number of followers in a node's metrics.
-const MOST_FOLLOWERS: usize = 8;
+const MAX_FOLLOWERS: usize = 8;
 
 const NO_SAMPLE: &str = "No data in this range.";
 
@@ -197,7 +197,7 @@ impl Chart {
     pub const fn most_lines(&self) -> usize {
         match self.followers {
             Followers::Left => self.series.len(),
-            Followers::Shown => self.series.len() + MOST_FOLLOWERS,
+            Followers::Shown => self.series.len() + MAX_FOLLOWERS,
         }
     }
 
@@ -218,7 +218,7 @@ impl Chart {
         });
         let followers = followers.take(match self.followers {
             Followers::Left => 0,
-            Followers::Shown => MOST_FOLLOWERS,
+            Followers::Shown => MAX_FOLLOWERS,
         });
         own.chain(followers).collect()
     }

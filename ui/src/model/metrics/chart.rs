@@ -1,10 +1,11 @@
-//! Line chart geometry on an integer grid of [`COLUMNS`] by [`ROWS`], which the renderer scales.
+//! Line chart geometry on an integer grid of [`GRID_WIDTH`] by [`GRID_HEIGHT`], which the renderer
+//! scales.
 //! Missing values break the line.
 
 /// Width of the grid. One column is about one pixel on screen.
-pub const COLUMNS: usize = 320;
+pub const GRID_WIDTH: usize = 320;
 /// Height of the grid. Row 0 is at the top.
-pub const ROWS: u32 = 1_000;
+pub const GRID_HEIGHT: u32 = 1_000;
 
 /// Builds SVG path data for `points`, evenly spaced over the full width, on a scale from zero to
 /// `top`. Each column keeps its minimum and maximum in order, so no spike is lost. An isolated
@@ -16,7 +17,7 @@ pub fn path(points: &[Option<f64>], top: f64) -> String {
     let mut writer = PathWriter::new(&mut out);
     for (at, point) in points.iter().enumerate() {
         match point {
-            Some(value) => writer.point(small(at * COLUMNS / last), height(*value, top)),
+            Some(value) => writer.point(small(at * GRID_WIDTH / last), height(*value, top)),
             None => writer.end_segment(),
         }
     }
@@ -29,7 +30,7 @@ pub fn path(points: &[Option<f64>], top: f64) -> String {
 pub fn area(line: &str) -> String {
     let close = |segment: &str| {
         let (x, _) = segment.split_once(' ')?;
-        Some(format!("M{x} {ROWS} {segment}V{ROWS}z"))
+        Some(format!("M{x} {GRID_HEIGHT} {segment}V{GRID_HEIGHT}z"))
     };
     line.split('M').filter_map(close).collect()
 }
@@ -155,12 +156,12 @@ impl<'a> PathWriter<'a> {
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "within 0 and ROWS"
+    reason = "within 0 and GRID_HEIGHT"
 )]
 fn height(value: f64, top: f64) -> u32 {
     let share = if top > 0.0 { value / top } else { 0.0 };
-    let rows = f64::from(ROWS);
-    ROWS - (share * rows).round().clamp(0.0, rows) as u32
+    let rows = f64::from(GRID_HEIGHT);
+    GRID_HEIGHT - (share * rows).round().clamp(0.0, rows) as u32
 }
 
 /// Appends a number without `format!`, which is too slow for every point of every redraw.
@@ -204,7 +205,7 @@ mod tests {
         points[30_001] = Some(0.0);
         let path = path(&points, 10.0);
         assert!(path.contains(" 160 0 160 1000 161"), "{path}");
-        assert!(path.len() < 9 * COLUMNS, "{} bytes", path.len());
+        assert!(path.len() < 9 * GRID_WIDTH, "{} bytes", path.len());
     }
 
     #[test]

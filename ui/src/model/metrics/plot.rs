@@ -4,12 +4,12 @@ use conclave_shared::api::metrics::{MarkKind, MetricsSeries};
 
 use super::{
     catalogue::{Chart, ChartLine, unmeasured},
-    chart::{COLUMNS, ROWS, path, share},
+    chart::{GRID_HEIGHT, GRID_WIDTH, path, share},
 };
 use crate::model::{order::sort, text::age};
 
 /// Maximum number of labelled gaps; the longest are chosen.
-const GAPS: usize = 4;
+const MAX_GAP_LABELS: usize = 4;
 
 /// The lines and the value axis of one chart.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,7 +49,10 @@ impl Plot {
             let below = 1.0 - step / count;
             let label = chart.unit.tick_text(step * tick, tick);
             plot.ticks.push((label, format!("{}%", below * 100.0)));
-            plot.grid += &format!("M0 {}H{COLUMNS}", (below * f64::from(ROWS)).round());
+            plot.grid += &format!(
+                "M0 {}H{GRID_WIDTH}",
+                (below * f64::from(GRID_HEIGHT)).round()
+            );
         }
         plot
     }
@@ -81,20 +84,20 @@ impl PlotFrame {
         };
         for mark in &data.marks {
             let x =
-                mark.time_ms.saturating_sub(from_ms) * COLUMNS as u64 / (to_ms - from_ms).max(1);
-            if x <= COLUMNS as u64 {
+                mark.time_ms.saturating_sub(from_ms) * GRID_WIDTH as u64 / (to_ms - from_ms).max(1);
+            if x <= GRID_WIDTH as u64 {
                 let out = match mark.kind {
                     MarkKind::Leader => &mut frame.leaders,
                     MarkKind::Member | MarkKind::Other => &mut frame.members,
                 };
-                out.push_str(&format!("M{x} 0V{ROWS}"));
+                out.push_str(&format!("M{x} 0V{GRID_HEIGHT}"));
             }
         }
         let mut gaps = unmeasured(data);
         sort(&mut gaps, |(from, to), (begin, end)| {
             (end - begin).cmp(&(to - from))
         });
-        for (from, to) in gaps.into_iter().take(GAPS) {
+        for (from, to) in gaps.into_iter().take(MAX_GAP_LABELS) {
             // Extend the gap to the samples on either side, where the line stops and resumes.
             let count = data.times.len();
             let begin = share(from.saturating_sub(1), count) * 100.0;

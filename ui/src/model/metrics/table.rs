@@ -3,7 +3,7 @@
 use conclave_shared::api::metrics::Aggregation;
 
 /// Maximum number of table rows.
-pub const ROWS: usize = 30;
+pub const MAX_ROWS: usize = 30;
 
 /// Aggregates the `row`-th block of `count` points, counted from the newest.
 #[must_use]

@@ -4,7 +4,7 @@ use super::chart;
 use crate::model::text::{grouped, size};
 
 /// Maximum number of axis ticks above zero.
-const TICKS: u32 = 3;
+const MAX_TICKS: u32 = 3;
 
 /// The unit of a chart's values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,15 +32,15 @@ impl Unit {
     #[must_use]
     pub fn tick(self, max: f64) -> f64 {
         match self {
-            Self::Count => chart::tick(max, TICKS, 1.0),
-            Self::PerSecond => chart::tick(max, TICKS, 0.5),
-            Self::Millis => chart::tick(max, TICKS, 0.01),
+            Self::Count => chart::tick(max, MAX_TICKS, 1.0),
+            Self::PerSecond => chart::tick(max, MAX_TICKS, 0.5),
+            Self::Millis => chart::tick(max, MAX_TICKS, 0.01),
             Self::Bytes => {
                 let mut unit = 1.0;
                 while max / unit >= 1_024.0 {
                     unit *= 1_024.0;
                 }
-                unit * chart::tick(max / unit, TICKS, 0.1)
+                unit * chart::tick(max / unit, MAX_TICKS, 0.1)
             }
         }
     }

@@ -7,7 +7,7 @@ use conclave_shared::{NodeStatus, verdict::is_cut_off};
 use crate::model::seats::{NodeRole, own_seat};
 
 /// Longest wait for a member's answer to this browser, milliseconds.
-pub const LIMIT_MS: u32 = 2_000;
+pub const TIMEOUT_MS: u32 = 2_000;
 /// Time for which a member's answer outweighs failed probes, milliseconds. A failure shows only that this
 /// browser cannot reach one address.
 const ANSWER_KEPT_MS: u64 = 5_000;

@@ -7,16 +7,16 @@ use conclave_shared::api::timeline::{
 use crate::model::text::length;
 
 /// An incident that begins within this time after the end of an equal one repeats it.
-const REPEAT_MS: u64 = 10 * 60_000;
+const REPEAT_WINDOW_MS: u64 = 10 * 60_000;
 /// Up to this time without a leader is told as a part of the election that ends it.
-const PAUSE_MS: u64 = 5_000;
+const MAX_ELECTION_MS: u64 = 5_000;
 /// A node notes a new leader and the end of the pause in one check, which runs twice a second.
-const CHECK_MS: u64 = 250;
+const SAME_CHECK_WINDOW_MS: u64 = 250;
 /// The time from one such check to the next, and a little more.
-const NEXT_CHECK_MS: u64 = 750;
+const NEXT_CHECK_WINDOW_MS: u64 = 750;
 /// A node asks for a member's status this often, so it may notice an outage after the new process has
 /// started.
-const POLL_MS: u64 = 3_000;
+const POLL_INTERVAL_MS: u64 = 3_000;
 
 /// One finished incident, or several equal ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl<'a> Incident<'a> {
             ClusterChangeKind::Other => false,
             _ => self.node == earlier.node,
         };
-        is_equal && self.change.time_ms <= earlier.end_ms() + REPEAT_MS
+        is_equal && self.change.time_ms <= earlier.end_ms() + REPEAT_WINDOW_MS
     }
 }
 
@@ -156,7 +156,7 @@ fn is_removal(member: &ClusterChange, outage: &ClusterChange) -> bool {
         && outage.kind == ClusterChangeKind::Unreachable
         && member.node == outage.node
         && member.time_ms >= outage.time_ms
-        && member.time_ms.abs_diff(end_of(outage)) <= NEXT_CHECK_MS
+        && member.time_ms.abs_diff(end_of(outage)) <= NEXT_CHECK_WINDOW_MS
 }
 
 /// Returns whether `pause` is only the short time in which a node that was frozen finds its leader again.
@@ -164,20 +164,20 @@ fn ends_own_absence(pause: &ClusterChange, timeline: &ClusterTimeline) -> bool {
     let is_absence = |it: &ClusterChange| {
         it.kind == ClusterChangeKind::Unreachable
             && it.node.as_ref() == Some(&timeline.node)
-            && end_of(it).abs_diff(pause.time_ms) <= NEXT_CHECK_MS
+            && end_of(it).abs_diff(pause.time_ms) <= NEXT_CHECK_WINDOW_MS
     };
     pause.kind == ClusterChangeKind::NoQuorum
-        && pause.duration_ms <= Some(PAUSE_MS)
+        && pause.duration_ms <= Some(MAX_ELECTION_MS)
         && timeline.changes.iter().any(is_absence)
 }
 
 /// Returns whether `leader` is the election that has ended the short time without a leader `pause`.
 fn ends_pause(leader: &ClusterChange, pause: &ClusterChange) -> bool {
-    let ends_then = |ms: u64| (pause.time_ms + ms).abs_diff(leader.time_ms) <= CHECK_MS;
+    let ends_then = |ms: u64| (pause.time_ms + ms).abs_diff(leader.time_ms) <= SAME_CHECK_WINDOW_MS;
     leader.kind == ClusterChangeKind::Leader
         && pause.kind == ClusterChangeKind::NoQuorum
         && !pause.ongoing
-        && (pause.duration_ms).is_some_and(|ms| ms <= PAUSE_MS && ends_then(ms))
+        && (pause.duration_ms).is_some_and(|ms| ms <= MAX_ELECTION_MS && ends_then(ms))
 }
 
 /// Returns the last restart of a member during its finished outage.
@@ -188,7 +188,8 @@ fn last_restart<'a>(
     if outage.kind != ClusterChangeKind::Unreachable || outage.ongoing {
         return None;
     }
-    let period = outage.time_ms.saturating_sub(POLL_MS)..=outage.time_ms + outage.duration_ms?;
+    let period =
+        outage.time_ms.saturating_sub(POLL_INTERVAL_MS)..=outage.time_ms + outage.duration_ms?;
     timeline.changes.iter().rfind(|it| {
         it.kind == ClusterChangeKind::Restart
             && it.node == outage.node

@@ -14,11 +14,11 @@ use crate::model::{
 /// The longest window, in milliseconds.
 pub const WINDOW_MS: u64 = 300_000;
 /// Events that the screen keeps.
-pub const EVENTS: usize = 5_000;
+pub const MAX_EVENTS: usize = 5_000;
 /// Length of a ranking.
-pub const RANKS: usize = 5;
+pub const RANKING_LENGTH: usize = 5;
 /// Most levels by which a dominant folder is split into its subfolders.
-const SPLITS: usize = 3;
+const MAX_SPLITS: usize = 3;
 
 /// Names with their numbers of changes, the largest first.
 pub type Ranking = Vec<(String, u64)>;
@@ -99,9 +99,9 @@ fn ranking(counts: &BTreeMap<String, u64>) -> Ranking {
     let mut ranking = Ranking::new();
     for (name, count) in counts {
         let rank = ranking.partition_point(|(_, other)| other >= count);
-        if rank < RANKS {
+        if rank < RANKING_LENGTH {
             ranking.insert(rank, (name.clone(), *count));
-            ranking.truncate(RANKS);
+            ranking.truncate(RANKING_LENGTH);
         }
     }
     ranking
@@ -120,7 +120,7 @@ fn busiest_folders(counts: &BTreeMap<String, u64>, total: u64) -> Ranking {
         ranking(&sums)
     };
     let mut best = ranked("");
-    for _ in 0..SPLITS {
+    for _ in 0..MAX_SPLITS {
         let dominant = best.first().filter(|(_, count)| count * 4 >= total * 3);
         match dominant.map(|(folder, _)| ranked(folder)) {
             Some(finer) if finer.iter().map(|it| it.1).sum::<u64>() * 2 >= total => best = finer,
@@ -160,7 +160,7 @@ mod tests {
     }
 
     fn folders(keys: &[&str]) -> Vec<String> {
-        let activity = WriteActivity::of(&log_of(keys, EVENTS), 0, WINDOW_MS);
+        let activity = WriteActivity::of(&log_of(keys, MAX_EVENTS), 0, WINDOW_MS);
         activity
             .folders
             .iter()
@@ -203,7 +203,7 @@ mod tests {
             let activity = WriteActivity::of(log, since, 400_500);
             (activity.window_ms, activity.changes)
         };
-        let mut log = log_of(&["a"; 400], EVENTS);
+        let mut log = log_of(&["a"; 400], MAX_EVENTS);
         assert_eq!(window(&log, 0), (WINDOW_MS, 300));
         assert_eq!(window(&log, 399_000), (1_500, 2));
         assert_eq!(window(&log_of(&["a"; 400], 10), 0), (9_500, 10));

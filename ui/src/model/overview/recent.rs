@@ -13,12 +13,12 @@ use crate::model::{
 };
 
 /// Length of the list.
-pub const ROWS: usize = 5;
+pub const MAX_ROWS: usize = 5;
 /// A client with more writes than this in a minute to one top folder has one row for that folder.
 const BUSY_WRITES: usize = 10;
-const BUSY_WITHIN_MS: u64 = 60_000;
+const BUSY_WINDOW_MS: u64 = 60_000;
 /// Time between two moves of the list while changes keep arriving, milliseconds.
-const STILL_MS: u64 = 2_000;
+const MOVE_INTERVAL_MS: u64 = 2_000;
 
 /// Limits how often the list moves. After a quiet time it may move twice at once.
 #[derive(Debug, Clone, Copy, Default)]
@@ -30,10 +30,13 @@ impl Pace {
     /// Returns true if the list may move now, and counts that move.
     pub fn allows_move(&mut self, now_ms: u64) -> bool {
         // A longer wait means that the clock was set back.
-        if (1..=STILL_MS).contains(&self.due_ms.saturating_sub(now_ms)) {
+        if (1..=MOVE_INTERVAL_MS).contains(&self.due_ms.saturating_sub(now_ms)) {
             return false;
         }
-        self.due_ms = self.due_ms.clamp(now_ms.saturating_sub(STILL_MS), now_ms) + STILL_MS;
+        self.due_ms = self
+            .due_ms
+            .clamp(now_ms.saturating_sub(MOVE_INTERVAL_MS), now_ms)
+            + MOVE_INTERVAL_MS;
         true
     }
 }
@@ -51,7 +54,7 @@ pub struct RecentChange {
 pub fn newest(log: &ChangeLog) -> Vec<RecentChange> {
     let mut found = Vec::<RecentChange>::new();
     for (at, row) in log.rows.iter().enumerate().rev() {
-        if found.len() == ROWS {
+        if found.len() == MAX_ROWS {
             break;
         }
         // The verdict already says that there is no leader.
@@ -60,7 +63,7 @@ pub fn newest(log: &ChangeLog) -> Vec<RecentChange> {
             continue;
         }
         let earlier = log.rows.range(..=at).rev();
-        let minute = earlier.take_while(|it| it.time_ms + BUSY_WITHIN_MS > row.time_ms);
+        let minute = earlier.take_while(|it| it.time_ms + BUSY_WINDOW_MS > row.time_ms);
         let own = source(row);
         found.push(RecentChange {
             row: Arc::clone(row),
@@ -196,6 +199,6 @@ mod tests {
             writes(1),
             ["Created|s/49|and more|web", "Created|s/mine||ada"]
         );
-        assert_eq!(writes(60).len(), ROWS);
+        assert_eq!(writes(60).len(), MAX_ROWS);
     }
 }

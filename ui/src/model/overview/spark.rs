@@ -6,14 +6,14 @@ use conclave_shared::api::metrics::RANGE_S;
 pub const WIDTH: usize = 1_000;
 pub const HEIGHT: u32 = 200;
 /// Most points of the chart.
-const POINTS: u64 = 60;
+const MAX_POINTS: u64 = 60;
 
 /// Returns the range and the step to request from a node of this age, in seconds. A young node has
 /// a point for each second.
 #[must_use]
 pub fn range_and_step(uptime_ms: u64) -> (u64, u64) {
     let range = (uptime_ms / 1_000 + 5).min(RANGE_S);
-    (range, range.div_ceil(POINTS))
+    (range, range.div_ceil(MAX_POINTS))
 }
 
 /// Returns the points from the first sample on.

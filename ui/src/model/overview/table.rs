@@ -14,10 +14,10 @@ pub const WIDTH: f64 = 646.0;
 pub const CENTRE: (f64, f64) = (WIDTH / 2.0, 218.0);
 pub const RADIUS: f64 = 132.0;
 /// Distance between the lines of a label: name, role, and a problem if there is one.
-pub const LINE: f64 = 19.0;
+pub const LINE_HEIGHT: f64 = 19.0;
 
 /// Radius of a seat, including the leader's ring and some space.
-const SEAT: f64 = 27.0;
+const SEAT_RADIUS: f64 = 27.0;
 /// Height of a line above its baseline, and below it.
 const ASCENT: f64 = 13.0;
 const DESCENT: f64 = 4.0;
@@ -51,7 +51,7 @@ impl Layout {
         let seats: Vec<SeatLayout> = (0..count).map(|at| seat(at, count)).collect();
         let (mut bottom, mut room) = (CENTRE.1 + RADIUS, CENTRE.0);
         for seat in &seats {
-            bottom = bottom.max(seat.label.1 + 2.0 * LINE);
+            bottom = bottom.max(seat.label.1 + 2.0 * LINE_HEIGHT);
             room = room.min(WIDTH - seat.label.0);
         }
         Self {
@@ -68,11 +68,11 @@ impl Layout {
         let (from, to) = (self.seats.get(from)?, self.seats.get(to)?);
         let (dx, dy) = (to.x - from.x, to.y - from.y);
         let whole = dx.hypot(dy);
-        let length = whole - 2.0 * SEAT;
+        let length = whole - 2.0 * SEAT_RADIUS;
         (length > 0.0).then(|| {
             (
-                from.x + dx / whole * SEAT,
-                from.y + dy / whole * SEAT,
+                from.x + dx / whole * SEAT_RADIUS,
+                from.y + dy / whole * SEAT_RADIUS,
                 dy.atan2(dx).to_degrees(),
                 length,
             )
@@ -89,14 +89,17 @@ fn seat(at: usize, count: usize) -> SeatLayout {
     } else {
         (-1.0, "end")
     };
-    let below = y + SEAT + ASCENT + 8.0;
+    let below = y + SEAT_RADIUS + ASCENT + 8.0;
     let (label, anchor) = match (2 * at).abs_diff(count) {
-        _ if at == 0 => ((x, y - SEAT - LINE - 8.0), "middle"),
+        _ if at == 0 => ((x, y - SEAT_RADIUS - LINE_HEIGHT - 8.0), "middle"),
         0 => ((x, below), "middle"),
         // The two lowest seats have their labels below them, where there is more room.
         1 => ((x - 4.0 * outwards, below), side),
         _ => (
-            (x + (SEAT + 4.0) * outwards, y - DESCENT - LINE * cos),
+            (
+                x + (SEAT_RADIUS + 4.0) * outwards,
+                y - DESCENT - LINE_HEIGHT * cos,
+            ),
             side,
         ),
     };
@@ -124,12 +127,12 @@ mod tests {
             "middle" => seat.label.0 - room / 2.0,
             _ => seat.label.0 - room,
         };
-        let first = seat.label.1 - if at == 0 { LINE } else { 0.0 };
+        let first = seat.label.1 - if at == 0 { LINE_HEIGHT } else { 0.0 };
         (
             left,
             first - ASCENT,
             left + room,
-            first + 2.0 * LINE + DESCENT,
+            first + 2.0 * LINE_HEIGHT + DESCENT,
         )
     }
 
@@ -155,7 +158,7 @@ mod tests {
                     );
                     assert!(!overlap(own, ring), "{case} on seat {with}");
                     if at != with {
-                        assert!((seat.x - other.x).hypot(seat.y - other.y) >= 2.0 * SEAT);
+                        assert!((seat.x - other.x).hypot(seat.y - other.y) >= 2.0 * SEAT_RADIUS);
                         assert!(!overlap(own, label(&layout, with)), "{case} on {with}");
                     }
                 }
@@ -177,9 +180,9 @@ mod tests {
         let layout = Layout::of(2);
         let (x, y, angle, length) = layout.chord(0, 1).unwrap();
         assert!((x - CENTRE.0).abs() < 0.001);
-        assert!((y - (layout.seats[0].y + SEAT)).abs() < 0.001);
+        assert!((y - (layout.seats[0].y + SEAT_RADIUS)).abs() < 0.001);
         assert!((angle - 90.0).abs() < 0.001, "downwards: {angle}");
-        assert!((length - 2.0 * (RADIUS - SEAT)).abs() < 0.001);
+        assert!((length - 2.0 * (RADIUS - SEAT_RADIUS)).abs() < 0.001);
         assert_eq!(layout.chord(0, 0), None);
     }
 }

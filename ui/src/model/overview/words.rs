@@ -10,11 +10,11 @@ use crate::model::{
 };
 
 /// Age above which a status is shown as old.
-const OLD_MS: u64 = 5_000;
+const OLD_AGE_MS: u64 = 5_000;
 /// Age above which a status is shown as very old.
-const VERY_OLD_MS: u64 = 30_000;
+const VERY_OLD_AGE_MS: u64 = 30_000;
 /// Time from which a lag is worth a word. Under load, every follower is a moment behind.
-const LAGGING_MS: u64 = 2_000;
+const NOTABLE_LAG_MS: u64 = 2_000;
 
 /// Returns the value of `data-age`; none while the last contact is recent.
 #[must_use]
@@ -23,8 +23,8 @@ pub const fn freshness(last_contact: Option<u64>, now: u64) -> Option<&'static s
         return Some("very-old");
     };
     match now.saturating_sub(last_contact) {
-        0..=OLD_MS => None,
-        age if age <= VERY_OLD_MS => Some("old"),
+        0..=OLD_AGE_MS => None,
+        age if age <= VERY_OLD_AGE_MS => Some("old"),
         _ => Some("very-old"),
     }
 }
@@ -66,7 +66,7 @@ pub fn problems(member: &MemberView) -> Vec<String> {
     if member.has_slow_disk() {
         problems.push(member.sync_text());
     }
-    let is_late = member.behind_ms >= LAGGING_MS;
+    let is_late = member.behind_ms >= NOTABLE_LAG_MS;
     let is_far = member.status.as_ref().is_some_and(|(it, _)| it.behind);
     if (is_late || is_far) && member.lag > Some(0) && !member.data_differs {
         problems.push(member.lag_text());

@@ -17,7 +17,7 @@ pub use outline::{PlanOutline, PlanStep, RollbackReply, RollbackScope};
 pub use progress::PlanProgress;
 
 /// Maximum number of keys in a list of changes. Further ones are only counted.
-pub const LISTED_KEYS: usize = 1_000;
+pub const MAX_LISTED_KEYS: usize = 1_000;
 
 /// Where one side of a key's diff comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use conclave_shared::{
 };
 use serde::Deserialize;
 
-use super::{ChangedKey, LISTED_KEYS, ValueSource, counted, progress::WriteCounts};
+use super::{ChangedKey, MAX_LISTED_KEYS, ValueSource, counted, progress::WriteCounts};
 use crate::model::{key_id, text::grouped};
 
 /// What the node is to roll back.
@@ -120,7 +120,7 @@ impl PlanOutline {
         self.parts += parts;
         self.skipped += dry_run.skipped;
         self.skipped_keys.extend(dry_run.skipped_keys);
-        for key in dry_run.keys.iter().take(LISTED_KEYS - self.rows.len()) {
+        for key in dry_run.keys.iter().take(MAX_LISTED_KEYS - self.rows.len()) {
             let id = key_id::of_fields(&key.key, key.key_base64.as_deref());
             self.rows
                 .push(ChangedKey::between(id, key.change, seen, to));
@@ -153,7 +153,7 @@ impl PlanOutline {
         }
         for entry in plan.entries {
             match entry.action {
-                PlanAction::Write(change) if self.rows.len() < LISTED_KEYS => {
+                PlanAction::Write(change) if self.rows.len() < MAX_LISTED_KEYS => {
                     self.rows.push(ChangedKey {
                         id: key_id::of(&entry.key),
                         change,

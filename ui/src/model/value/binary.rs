@@ -1,7 +1,7 @@
 //! The readable parts of binary values.
 
 /// Shorter runs of printable characters are mostly chance.
-const SHORTEST_STRING: usize = 4;
+const MIN_STRING_CHARS: usize = 4;
 
 /// Lists the runs of printable characters, each after its offset, as `strings -t x` does.
 #[must_use]
@@ -10,7 +10,7 @@ pub fn strings(bytes: &[u8]) -> String {
     for chunk in bytes.utf8_chunks() {
         for piece in chunk.valid().split_inclusive(char::is_control) {
             let run = piece.trim_end_matches(char::is_control);
-            if run.chars().count() >= SHORTEST_STRING {
+            if run.chars().count() >= MIN_STRING_CHARS {
                 out.push_str(&format!("{offset:08x}  {run}\n"));
             }
             offset += piece.len();

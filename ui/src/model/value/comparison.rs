@@ -6,8 +6,8 @@ use super::{json, kubernetes, record::text_of, secret};
 use crate::model::text::{grouped, size};
 
 /// Bytes of a line of hex, and the number of lines that are compared.
-const HEX_LINE: usize = 8;
-const HEX_LINES: usize = 32;
+const HEX_LINE_BYTES: usize = 8;
+const MAX_HEX_LINES: usize = 32;
 
 /// The difference of two values, either of which may be absent.
 #[derive(Debug, Default)]
@@ -108,9 +108,12 @@ impl ValueComparison {
         } else {
             format!("Binary value of {}.", size(longest as u64))
         });
-        let line = first / HEX_LINE;
-        if longest > (line + HEX_LINES) * HEX_LINE {
-            self.note(&format!("Only {} bytes are shown.", HEX_LINES * HEX_LINE));
+        let line = first / HEX_LINE_BYTES;
+        if longest > (line + MAX_HEX_LINES) * HEX_LINE_BYTES {
+            self.note(&format!(
+                "Only {} bytes are shown.",
+                MAX_HEX_LINES * HEX_LINE_BYTES
+            ));
         }
         (self.old, self.new) = (hex(old, line), hex(new, line));
     }
@@ -168,12 +171,12 @@ fn is_visible(letter: &char) -> bool {
 fn hex(bytes: &[u8], first_line: usize) -> String {
     let mut text = String::new();
     for (line, bytes) in bytes
-        .chunks(HEX_LINE)
+        .chunks(HEX_LINE_BYTES)
         .enumerate()
         .skip(first_line)
-        .take(HEX_LINES)
+        .take(MAX_HEX_LINES)
     {
-        text += &format!("{:4}:", line * HEX_LINE);
+        text += &format!("{:4}:", line * HEX_LINE_BYTES);
         for byte in bytes {
             text += &format!(" {byte:02x}");
         }

@@ -5,9 +5,9 @@ use std::ops::Range;
 use imara_diff::{Algorithm, Diff, InternedInput};
 
 /// Longest line whose words are compared, bytes.
-const WORDS_WITHIN: usize = 2_000;
+const MAX_WORD_DIFF_BYTES: usize = 2_000;
 /// Equal bytes that are shown on each side of the change in a longer line.
-const AROUND: usize = 60;
+const CONTEXT_BYTES: usize = 60;
 
 /// One difference: range `old` of the old sequence was replaced by range `new` of the new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub fn words(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
             is_changed: false,
         }]
     };
-    if old.len().max(new.len()) > WORDS_WITHIN {
+    if old.len().max(new.len()) > MAX_WORD_DIFF_BYTES {
         return (whole(old), whole(new));
     }
     let (old_words, new_words) = (split(old), split(new));
@@ -183,7 +183,7 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<DiffRow> {
 
 /// As [`words`], but cuts the equal start and end off long lines, which would hide the change.
 fn changed_parts(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
-    if old.len().max(new.len()) <= WORDS_WITHIN {
+    if old.len().max(new.len()) <= MAX_WORD_DIFF_BYTES {
         return words(old, new);
     }
     let is_equal = |(one, other): &(u8, u8)| one == other;
@@ -196,8 +196,8 @@ fn changed_parts(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
         .count();
     let tail = tail.min(old.len().min(new.len()) - head);
     let cut = |line: &str| {
-        let start = line.floor_char_boundary(head.saturating_sub(AROUND));
-        let end = line.floor_char_boundary(line.len() - tail + AROUND);
+        let start = line.floor_char_boundary(head.saturating_sub(CONTEXT_BYTES));
+        let end = line.floor_char_boundary(line.len() - tail + CONTEXT_BYTES);
         let dots = |is_cut| if is_cut { "…" } else { "" };
         [dots(start > 0), &line[start..end], dots(end < line.len())].concat()
     };
@@ -247,29 +247,20 @@ fn same(rows: &mut Vec<DiffRow>, old: &[&str], at: (usize, usize), end: usize, c
 
 #[cfg(test)]
 pub(super) mod tests {
+    use conclave_test_support::Random;
+
     use super::*;
 
-    /// A small generator, so that a failing seed can be run again.
-    pub(in super::super) struct DiffRng(pub(in super::super) u64);
-
-    impl DiffRng {
-        pub(in super::super) fn below(&mut self, most: usize) -> usize {
-            self.0 ^= self.0 << 13;
-            self.0 ^= self.0 >> 7;
-            self.0 ^= self.0 << 17;
-            usize::try_from(self.0 % most as u64).unwrap()
+    /// Returns up to `max_lines` short lines, sometimes followed by one without a line end.
+    pub(in super::super) fn random_text(random: &mut Random, max_lines: usize) -> String {
+        let count = random.below(max_lines + 1);
+        let mut text: String = (0..count)
+            .map(|_| format!("{}\n", ["a", "b", "cc dd", "", "e"][random.below(5)]))
+            .collect();
+        if random.one_in(3) {
+            text.push_str("end");
         }
-
-        pub(in super::super) fn text(&mut self, most: usize) -> String {
-            let count = self.below(most + 1);
-            let mut text: String = (0..count)
-                .map(|_| format!("{}\n", ["a", "b", "cc dd", "", "e"][self.below(5)]))
-                .collect();
-            if self.below(3) == 0 {
-                text.push_str("end");
-            }
-            text
-        }
+        text
     }
 
     fn applied(old: &[&str], new: &[&str], blocks: &[Hunk]) -> String {
@@ -291,14 +282,14 @@ pub(super) mod tests {
             (pieces[1].text.as_str(), pieces[1].is_changed),
             ("99", true)
         );
-        assert!(pieces.iter().all(|it| it.text.len() < 2 * AROUND));
+        assert!(pieces.iter().all(|it| it.text.len() < 2 * CONTEXT_BYTES));
     }
 
     #[test]
     fn the_blocks_turn_one_text_into_the_other() {
         for seed in 1..3_000 {
-            let mut random = DiffRng(seed);
-            let (old, new) = (random.text(30), random.text(30));
+            let mut random = Random::new(seed);
+            let (old, new) = (random_text(&mut random, 30), random_text(&mut random, 30));
             let (a, b) = (lines(&old), lines(&new));
             let blocks = blocks(&a, &b);
             assert_eq!(applied(&a, &b, &blocks), new, "seed {seed}");

@@ -8,7 +8,7 @@ use super::{
 };
 
 /// The most discarded drafts that one key keeps. The oldest makes room.
-pub const DISCARDED_DRAFTS: usize = 50;
+pub const MAX_DISCARDED_DRAFTS: usize = 50;
 const UNKNOWN_TYPE: &str = "application/octet-stream";
 
 /// The unsaved new value.
@@ -60,7 +60,7 @@ impl Draft {
 
     /// Returns the bytes and the content type that a save over `opened` writes to the key `name`.
     #[must_use]
-    pub fn content(&self, name: &str, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
+    pub fn bytes_and_type(&self, name: &str, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
         let content_type = match (self, opened) {
             (Self::File { content, .. }, _) => content.content_type.as_str(),
             (Self::Text(_), Some(opened)) => &opened.content_type,
@@ -90,7 +90,7 @@ mod tests {
                 KeyRecord::new(bytes.into(), content_type.into(), RecordStamps::default())
             });
             let draft = Draft::replacing(old.as_ref(), "f.yaml".into(), file.into(), guessed);
-            draft.content("key", None).1
+            draft.bytes_and_type("key", None).1
         };
         for guessed in ["", UNKNOWN_TYPE, "text/plain"] {
             assert_eq!(of(Some((b"a: 1", YAML)), b"a: 2", guessed), YAML);

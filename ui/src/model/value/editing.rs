@@ -7,7 +7,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use super::{
-    draft::{DISCARDED_DRAFTS, Draft},
+    draft::{Draft, MAX_DISCARDED_DRAFTS},
     merge::{Chunk, Side, chunks, merged},
     record::KeyRecord,
 };
@@ -304,7 +304,7 @@ impl EditState {
             return;
         };
         self.dropped.retain(|it| it.0 != draft);
-        if self.dropped.len() == DISCARDED_DRAFTS {
+        if self.dropped.len() == MAX_DISCARDED_DRAFTS {
             self.dropped.remove(0);
         }
         self.dropped.push((draft, self.found.clone()));

@@ -1,15 +1,15 @@
 //! Hex dump: offset, hexadecimal bytes and printable characters.
 
 /// Bytes per row.
-const ROW: usize = 16;
+const ROW_BYTES: usize = 16;
 
 /// Writes bytes as rows of sixteen.
 #[must_use]
 pub fn dump(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len().div_ceil(ROW) * 78);
-    for (row, bytes) in bytes.chunks(ROW).enumerate() {
-        out.push_str(&format!("{:08x} ", row * ROW));
-        for position in 0..ROW {
+    let mut out = String::with_capacity(bytes.len().div_ceil(ROW_BYTES) * 78);
+    for (row, bytes) in bytes.chunks(ROW_BYTES).enumerate() {
+        out.push_str(&format!("{:08x} ", row * ROW_BYTES));
+        for position in 0..ROW_BYTES {
             if position % 8 == 0 {
                 out.push(' ');
             }

@@ -184,7 +184,9 @@ fn string_end(text: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::diff::tests::DiffRng, *};
+    use conclave_test_support::Random;
+
+    use super::*;
 
     /// Writes each coloured piece as the first letter of its class, with the text in brackets.
     fn yaml(text: &str, skipped: usize) -> String {
@@ -226,7 +228,7 @@ mod tests {
     fn the_pieces_of_any_yaml_are_the_whole_text() {
         let parts: Vec<char> = "aé1 \t\r\n\n:-.#'\"\\|[]{},&\u{feff}".chars().collect();
         for seed in 1..5_000 {
-            let mut random = DiffRng(seed);
+            let mut random = Random::new(seed);
             let text: String = (0..12).map(|_| parts[random.below(parts.len())]).collect();
             let found = coloured_lines(ValueFormat::Yaml, &text, 0, usize::MAX);
             assert_eq!(found.iter().map(|it| it.1).collect::<String>(), text);

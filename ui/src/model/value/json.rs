@@ -7,7 +7,7 @@ pub use conclave_shared::syntax::json::{JsonError, check, is_document};
 use conclave_shared::syntax::json::{fault, read};
 
 /// Maximum nesting depth to format. Beyond it, the indentation would be larger than the value.
-const DEEPEST: usize = 200;
+const MAX_DEPTH: usize = 200;
 
 /// Re-indents with two spaces, leaving tokens unchanged. A trailing newline is kept but never
 /// added.
@@ -40,7 +40,7 @@ pub fn format(text: &str) -> Result<String, JsonError> {
             ":" => out.push(' '),
             _ => {}
         }
-        if depth > DEEPEST {
+        if depth > MAX_DEPTH {
             too_deep = Some(start);
         }
     })?;
@@ -81,7 +81,9 @@ pub(super) fn scalars(
 
 #[cfg(test)]
 mod tests {
-    use super::{super::diff::tests::DiffRng, *};
+    use conclave_test_support::Random;
+
+    use super::*;
 
     #[test]
     fn formatting_changes_blanks_only() {
@@ -131,7 +133,7 @@ mod tests {
             "\"\\x\"", "1.", "-",
         ];
         for seed in 1..60_000 {
-            let mut random = DiffRng(seed);
+            let mut random = Random::new(seed);
             let text: String = (0..random.below(8))
                 .map(|_| parts[random.below(parts.len())])
                 .collect();

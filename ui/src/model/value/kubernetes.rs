@@ -15,9 +15,9 @@ use FieldShape::{Flag, Manager, Map, Message, Raw, Text, Time};
 /// The start of an object that Kubernetes stores as protobuf.
 pub const MAGIC: &[u8] = b"k8s\0";
 /// Messages nested deeper are shown as bytes. This bounds the recursion and the indentation.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 /// Bytes of a title. Valid names are shorter.
-const TITLE_BYTES: usize = 512;
+const MAX_TITLE_BYTES: usize = 512;
 
 #[derive(Clone, Copy)]
 enum FieldShape {
@@ -148,7 +148,7 @@ pub fn title(value: &[u8]) -> Option<String> {
     let slash = if namespace.is_empty() { "" } else { "/" };
     let named = format!("{kind} {namespace}{slash}{name}");
     let title = format!("{} ({version})", named.trim_end());
-    (!kind.is_empty() && !version.is_empty()).then(|| visible(beginning(&title, TITLE_BYTES)))
+    (!kind.is_empty() && !version.is_empty()).then(|| visible(beginning(&title, MAX_TITLE_BYTES)))
 }
 
 /// Lists the fields of an object in protobuf; `None` for any other value. With a `mask`, only
@@ -199,7 +199,7 @@ fn write_message(
         previous = number;
         let indent = "  ".repeat(depth);
         let inner = match (shape, value) {
-            _ if depth >= DEEPEST || (mask.is_some() && name != "metadata") => None,
+            _ if depth >= MAX_DEPTH || (mask.is_some() && name != "metadata") => None,
             (Message(names), WireValue::Bytes(bytes)) => message(bytes).zip(Some(names)),
             // Many short words are valid messages.
             (Raw, WireValue::Bytes(bytes)) if !is_line(bytes) => message(bytes).zip(Some(&[][..])),
@@ -336,7 +336,7 @@ spec:
     fn deep_nesting_is_cut() {
         let nested = (0..60).fold(Vec::new(), |inner, _| field(2, &inner));
         let listed = fields(&object("A", &[nested]), None).unwrap();
-        assert_eq!(listed.matches(":\n").count(), DEEPEST);
+        assert_eq!(listed.matches(":\n").count(), MAX_DEPTH);
     }
 
     #[test]

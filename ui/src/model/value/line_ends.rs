@@ -34,7 +34,7 @@ fn likeness(one: &str, other: &str) -> usize {
 /// Returns for each new line the index of the old line that it stems from, or else of one nearby.
 fn origins(old: &[&str], new: &[&str]) -> Vec<usize> {
     /// How many old lines are candidates for an edited line.
-    const REACH: usize = 50;
+    const MAX_CANDIDATES: usize = 50;
     let (mut found, mut next) = (Vec::new(), 0);
     for hunk in blocks(old, new) {
         found.extend(next..hunk.old.start);
@@ -45,7 +45,7 @@ fn origins(old: &[&str], new: &[&str]) -> Vec<usize> {
             let first = hunk.old.start + offset.saturating_sub(added);
             let end = hunk.old.end.min(hunk.old.start + offset + removed + 1);
             let best = (first..end)
-                .take(REACH)
+                .take(MAX_CANDIDATES)
                 .max_by_key(|at| likeness(old[*at], line));
             found.push(best.unwrap_or_else(|| first.saturating_sub(1)));
         }

@@ -3,7 +3,7 @@
 use super::syntax::SyntaxFault;
 
 /// A longer line gets no underline and no message beside it, bytes.
-const LONGEST: usize = 1_000;
+const MAX_LINE_BYTES: usize = 1_000;
 
 /// A fault, and the text of its line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +25,7 @@ impl MarkedLine {
             usize::MAX
         };
         fault.line = index + 1;
-        let parts = (line.len() <= LONGEST).then(|| split(line, column));
+        let parts = (line.len() <= MAX_LINE_BYTES).then(|| split(line, column));
         Self { fault, parts }
     }
 }
@@ -69,6 +69,6 @@ mod tests {
     #[test]
     fn a_fault_after_the_end_stands_on_the_last_line() {
         assert_eq!(marked("a: [1", 2, 1), (1, Some("a: [1||".into())));
-        assert_eq!(marked(&"x".repeat(LONGEST + 1), 1, 1), (1, None));
+        assert_eq!(marked(&"x".repeat(MAX_LINE_BYTES + 1), 1, 1), (1, None));
     }
 }

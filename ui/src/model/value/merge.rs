@@ -190,7 +190,9 @@ pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::diff::tests::DiffRng, *};
+    use conclave_test_support::Random;
+
+    use super::{super::diff::tests::random_text, *};
 
     fn all(chunks: &[Chunk], side: Side) -> String {
         merged(chunks, &vec![Some(side); chunks.len()])
@@ -205,8 +207,9 @@ mod tests {
     #[test]
     fn taking_one_side_everywhere_gives_its_text() {
         for seed in 1..4_000 {
-            let mut random = DiffRng(seed);
-            let (opened, theirs, yours) = (random.text(20), random.text(20), random.text(20));
+            let mut random = Random::new(seed);
+            let mut text = || random_text(&mut random, 20);
+            let (opened, theirs, yours) = (text(), text(), text());
             let chunks = chunks(&opened, &theirs, &yours);
             assert_eq!(all(&chunks, Side::Opened), opened, "seed {seed}");
             assert_eq!(all(&chunks, Side::Theirs), theirs, "seed {seed}");
@@ -217,8 +220,8 @@ mod tests {
     #[test]
     fn where_one_side_is_untouched_the_other_is_taken() {
         for seed in 1..1_000 {
-            let mut random = DiffRng(seed * 31);
-            let (opened, other) = (random.text(20), random.text(20));
+            let mut random = Random::new(seed * 31);
+            let (opened, other) = (random_text(&mut random, 20), random_text(&mut random, 20));
             assert_eq!(
                 natural(&opened, &other, &opened),
                 Some(other.clone()),

@@ -19,7 +19,7 @@ const OTHER_FORMATS: &str = "txt md ini properties env toml xml html csv sh hcl 
     ndjson tpl tmpl gotmpl j2 jinja jinja2 erb";
 /// Up to this many bytes, a text is fully checked at each keystroke. A larger one is checked only
 /// for JSON's syntax until it is saved.
-const CHECKED_WHILE_TYPING: usize = 64 << 10;
+const MAX_LIVE_CHECK_BYTES: usize = 64 << 10;
 
 /// Knows `application/ld+json; charset=utf-8` and `text/x-yaml`, but not `application/x-ndjson`.
 fn by_content_type(content_type: &str) -> Option<ValueFormat> {
@@ -115,7 +115,7 @@ impl SyntaxRule {
     /// Returns the fault to mark while the user types.
     #[must_use]
     pub fn fault(self, text: &str) -> Option<SyntaxFault> {
-        let is_large = text.len() > CHECKED_WHILE_TYPING;
+        let is_large = text.len() > MAX_LIVE_CHECK_BYTES;
         if text.is_empty() || (is_large && self.format != Some(ValueFormat::Json)) {
             return None;
         }

@@ -271,7 +271,7 @@ fn a_mapping_may_not_have_a_name_twice() {
 
 #[test]
 fn a_large_value_is_fully_checked_only_when_it_is_saved() {
-    let long = "x".repeat(CHECKED_WHILE_TYPING);
+    let long = "x".repeat(MAX_LIVE_CHECK_BYTES);
     for (name, text) in [
         ("a.yaml", format!("a: {long}\na: 1")),
         ("a.json", format!(r#"{{"a": "{long}", "a": 1}}"#)),

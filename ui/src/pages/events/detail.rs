@@ -18,7 +18,7 @@ use crate::{
         failure::UserMessage,
         invisible::visible,
         news::LiveEvent,
-        plan::{ChangedKey, LISTED_KEYS, counted},
+        plan::{ChangedKey, MAX_LISTED_KEYS, counted},
         text::{count, grouped},
     },
     parts::{Button, ChangeDiff, KeyChanges, Line, MessageLine, WhyOff},
@@ -112,7 +112,7 @@ fn revision(row: &EventRow, note: UserMessage) -> AnyView {
     for event in &row.events {
         if matches!(event, LiveEvent::Key(..)) {
             total += 1;
-            if rows.len() < LISTED_KEYS {
+            if rows.len() < MAX_LISTED_KEYS {
                 rows.extend(ChangedKey::of_event(event));
             }
         } else {

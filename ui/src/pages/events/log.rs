@@ -22,12 +22,12 @@ use crate::{
 
 /// Row height in pixels on wide screens and, with two lines, on narrow ones.
 /// They must match the style sheet.
-const ROW: f64 = 40.0;
-const NARROW_ROW: f64 = 64.0;
+const ROW_PX: f64 = 40.0;
+const NARROW_ROW_PX: f64 = 64.0;
 /// Distance from either end of the list at which more rows are listed, pixels.
-const NEAR: f64 = 300.0;
+const LOAD_MARGIN_PX: f64 = 300.0;
 /// Distance from the end that counts as the end, pixels. Scroll offsets are rounded.
-const AT_END: f64 = 2.0;
+const END_TOLERANCE_PX: f64 = 2.0;
 
 /// The state of the list.
 #[derive(Clone, Copy)]
@@ -63,7 +63,11 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
     );
     Effect::new(move |last: Option<DrawnRows>| {
         height.track();
-        let row = if is_narrow.get() { NARROW_ROW } else { ROW };
+        let row = if is_narrow.get() {
+            NARROW_ROW_PX
+        } else {
+            ROW_PX
+        };
         frame
             .get()
             .and_then(|frame| log.draw(&frame, row, last.unwrap_or_default()))
@@ -171,7 +175,7 @@ impl LogState {
     fn scrolled(self, frame: &Element) {
         let (choice, top) = (self.choice, f64::from(frame.scroll_top()));
         let rest = f64::from(frame.scroll_height() - frame.client_height()) - top;
-        if rest <= AT_END {
+        if rest <= END_TOLERANCE_PX {
             choice.reach_end();
         } else if top < self.top.get_untracked() {
             choice.stop(false);
@@ -202,7 +206,7 @@ impl LogState {
         let height = f64::from(frame.client_height());
         // The rows being read stay when rows above are added or dropped, or a phone is turned.
         let added = index(last.anchor.0) as f64 - last.anchor.1 as f64;
-        let kept = || row * (self.top.get() / last.row.max(ROW) + added);
+        let kept = || row * (self.top.get() / last.row.max(ROW_PX) + added);
         let top = match (pause, list.open) {
             // This does not track the offset: the first small step of a smooth scroll must stand.
             (None, _) => list.height() - height,
@@ -229,10 +233,10 @@ impl LogState {
         self.shown.set(shown);
         let rest = list.height() - height - top;
         self.look_below(&log, rest);
-        if last.open.is_some() && rest <= AT_END {
+        if last.open.is_some() && rest <= END_TOLERANCE_PX {
             choice.reach_end();
         }
-        if top < NEAR && cleared == 0 && choice.feed.failure.read_untracked().is_none() {
+        if top < LOAD_MARGIN_PX && cleared == 0 && choice.feed.failure.read_untracked().is_none() {
             choice.feed.load_older();
         }
         Some(DrawnRows {
@@ -248,10 +252,10 @@ impl LogState {
         let Some(pause) = self.choice.pause.get_untracked() else {
             return self.below.set(0);
         };
-        let is_all_seen = rest <= AT_END && pause.last == log.newest();
+        let is_all_seen = rest <= END_TOLERANCE_PX && pause.last == log.newest();
         self.below
             .set(if is_all_seen { 0 } else { pause.new_rows(log) });
-        if rest < NEAR && pause.extended(log) != pause {
+        if rest < LOAD_MARGIN_PX && pause.extended(log) != pause {
             self.choice.pause.set(Some(pause.extended(log)));
         }
     }

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{ChangeFeed, Live},
-    browser::{clock_of, day_of, day_span, download, now_ms, zone_of},
+    browser::{day_of, day_span, download, now_ms, time_of_day, zone_of},
     model::{
         events::{export, filter::RowFilter, pause::LogPause},
         load::LoadState,
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Events that the screen keeps: enough for the largest revision, and a few MiB of memory.
-const EVENTS: usize = 20_000;
+const MAX_EVENTS: usize = 20_000;
 const HOUR_MS: u64 = 3_600_000;
 
 /// What the user has chosen on this screen.
@@ -60,7 +60,7 @@ pub(super) fn EventsPage() -> impl IntoView {
             to_ms: day.map(|day| day.1),
         }
     });
-    let feed = ChangeFeed::start(filter.into(), EVENTS);
+    let feed = ChangeFeed::start(filter.into(), MAX_EVENTS);
     let choice = Choice::start(feed);
     // No filter is in force unseen when the screen opens.
     let has_filters = RwSignal::new(filter.with_untracked(RowFilter::has_more_than_prefix));
@@ -217,7 +217,7 @@ fn Foot(choice: Choice) -> impl IntoView {
     };
     let limits = move || {
         let oldest = feed.oldest_ms.get().map(|ms| {
-            let (day, clock) = (day_of(ms, now.get()), clock_of(ms));
+            let (day, clock) = (day_of(ms, now.get()), time_of_day(ms));
             format!(
                 "Oldest change on this node: {day}, {clock} {}. ",
                 zone_of(ms)

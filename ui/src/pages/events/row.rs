@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// Time for which a row must be in sight before its values are read, milliseconds.
-const VALUES_AFTER_MS: u32 = 400;
+const VALUES_DELAY_MS: u32 = 400;
 
 /// One row, and its details while it is expanded.
 #[component]
@@ -75,7 +75,7 @@ fn words_of(row: &EventRow) -> Signal<String> {
         _ => return Signal::stored(row.words()),
     };
     let short = LiveResource::of(key_id::of_change(&change), async move |id, _| {
-        pause(VALUES_AFTER_MS).await;
+        pause(VALUES_DELAY_MS).await;
         let limit = 1 + usize::from(change.previous_revision.is_some());
         let versions = values::versions_for_row(id, change.revision, limit).await?;
         Ok(short_values::describe(&change, &versions))

@@ -33,9 +33,9 @@ use crate::{
 };
 
 /// Debounce delay for typing, in milliseconds.
-const TYPED_MS: u32 = 120;
+const TYPING_DELAY_MS: u32 = 120;
 /// Maximum number of name suggestions.
-const OFFERED: usize = 8;
+const MAX_SUGGESTIONS: usize = 8;
 
 /// The form's input and validation state.
 #[derive(Clone, Copy)]
@@ -217,7 +217,7 @@ impl CreateForm {
         LiveResource::<()>::new(self.name.into(), async move |name, _| {
             self.look_up(name).await
         })
-        .with_pause(TYPED_MS)
+        .with_pause(TYPING_DELAY_MS)
         .on_events(move |event| {
             let name = event.name_text().filter(|_| event.key_id().is_some());
             name.is_some_and(|it| it.starts_with(&*self.name.read_untracked()))
@@ -228,8 +228,8 @@ impl CreateForm {
 
     /// Fetches name suggestions and checks whether the key exists.
     async fn look_up(self, name: &str) -> Result<(), ApiError> {
-        pause(TYPED_MS).await;
-        let mut page = api::keys::first(name, "/", OFFERED).await?;
+        pause(TYPING_DELAY_MS).await;
+        let mut page = api::keys::first(name, "/", MAX_SUGGESTIONS).await?;
         page.keys.retain(|line| line.key_base64.is_none());
         let own = page.keys.iter().find(|line| line.key == name);
         self.exists.set(own.map_or(0, |line| line.mod_revision));

@@ -116,7 +116,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             }
             on:click=move |event| on_click(keys, &row.get_untracked(), &event)
         >
-            <span class="keys-name" role="gridcell">{content(row)}</span>
+            <span class="keys-name" role="gridcell">{name_cell(row)}</span>
         </div>
     }
 }
@@ -141,7 +141,7 @@ fn tooltip(row: &KeyRow) -> String {
     }
 }
 
-fn content(row: Memo<KeyRow>) -> AnyView {
+fn name_cell(row: Memo<KeyRow>) -> AnyView {
     let KeyRow {
         name, kind, label, ..
     } = row.get_untracked();

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Behind a load balancer, a read may reach a node that lacks the change which the hash has announced.
-const CHECK_MS: u32 = 10_000;
+const CHECK_INTERVAL_MS: u32 = 10_000;
 
 #[component]
 pub(super) fn MultiKeys(creating: RwSignal<Option<String>>) -> impl IntoView {
@@ -124,7 +124,7 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
         Ok((keys.into_iter().map(line).collect::<Vec<_>>(), has_more))
     })
     .on_signal(move || hash.with(|_| ()))
-    .every(|_| CHECK_MS);
+    .every(|_| CHECK_INTERVAL_MS);
     let listed = move || page.get().as_deref().cloned();
     let last = move || {
         listed()

@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// Maximum number of matches by the start of the name, by the rest of it, and by the value.
-const MATCHES: usize = 100;
+const MAX_MATCHES: usize = 100;
 
 #[component]
 pub(super) fn Results(keys: Keys) -> impl IntoView {
@@ -51,7 +51,7 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
                 || only.read().as_ref() == Some(text))
     };
     let text = Memo::new(move |_| prefix.get().filter(|it| !is_prefix(it)).unwrap_or_default());
-    let search = KeySearch::start(text, MATCHES, true);
+    let search = KeySearch::start(text, MAX_MATCHES, true);
     Effect::new(move |earlier: Option<()>| {
         keys.search_again.track();
         if earlier.is_some() {

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Debounce delay for typing, in milliseconds.
-const TYPED_MS: u32 = 120;
+const TYPING_DELAY_MS: u32 = 120;
 
 #[component]
 pub(super) fn Search(keys: Keys) -> impl IntoView {
@@ -34,7 +34,7 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
         let typed = event_target_value(&event);
         text.set(typed.clone());
         keys.entered.set(None);
-        after(TYPED_MS, move || {
+        after(TYPING_DELAY_MS, move || {
             if *text.read_untracked() == typed {
                 route.set("prefix", &typed);
             }

@@ -22,16 +22,16 @@ use crate::{
             window::Viewport,
         },
         news::LiveEvent,
-        schedule::RETRY_MS,
+        schedule::RETRY_DELAY_MS,
     },
     parts::ViewState,
 };
 
 /// How long a changed row is highlighted, milliseconds, and the maximum number of such rows.
 const FLASH_MS: f64 = 1_000.0;
-const FLASHES: usize = 200;
+const MAX_FLASHES: usize = 200;
 /// Delay before each request to recount a folder, milliseconds.
-const COUNT_MS: u32 = 500;
+const RECOUNT_DELAY_MS: u32 = 500;
 
 /// What to scroll to once it is loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -217,7 +217,7 @@ impl Keys {
                 if is_final {
                     return;
                 }
-                pause(RETRY_MS).await;
+                pause(RETRY_DELAY_MS).await;
                 until_visible().await;
                 self.change(|inner| inner.tree.retry());
             }
@@ -275,7 +275,7 @@ impl Keys {
             let received_ms = monotonic_ms();
             inner.flashed += 1;
             let number = inner.flashed;
-            for name in names.into_iter().take(FLASHES) {
+            for name in names.into_iter().take(MAX_FLASHES) {
                 inner.flashes.retain(|flash| flash.name != name);
                 inner.flashes.push(Flash {
                     name,
@@ -283,7 +283,7 @@ impl Keys {
                     received_ms,
                 });
             }
-            let surplus = inner.flashes.len().saturating_sub(FLASHES);
+            let surplus = inner.flashes.len().saturating_sub(MAX_FLASHES);
             inner.flashes.drain(..surplus);
             if is_gap {
                 inner.tree.refresh();
@@ -312,7 +312,7 @@ impl Keys {
         }
         self.scope.spawn(async move {
             loop {
-                pause(COUNT_MS).await;
+                pause(RECOUNT_DELAY_MS).await;
                 until_visible().await;
                 let folder = inner.borrow().tree.doubt();
                 let Some(folder) = folder else { break };

@@ -15,10 +15,10 @@ use crate::{
 };
 
 /// The time between two rounds of reads, milliseconds.
-const ROUND_MS: u32 = 2_000;
+const ROUND_INTERVAL_MS: u32 = 2_000;
 /// Answers within this time are shown together, so that cells of different rounds are rarely compared.
-const TOGETHER_MS: f64 = 700.0;
-const CHECK_MS: u32 = 15;
+const BATCH_WINDOW_MS: f64 = 700.0;
+const CHECK_INTERVAL_MS: u32 = 15;
 
 /// What the parts of this screen share.
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +76,8 @@ impl Lab {
             reads.read(key).await;
             Ok(())
         });
-        self.loader.set_value(Some(*resource.every(|_| ROUND_MS)));
+        self.loader
+            .set_value(Some(*resource.every(|_| ROUND_INTERVAL_MS)));
     }
 
     /// The members' names and HTTP addresses in order; the serving node has no address.
@@ -172,8 +173,8 @@ impl KeyReads {
                 .iter()
                 .any(|it| self.waiting.read_value().contains(it))
         };
-        while is_waiting() && monotonic_ms() - began_ms < TOGETHER_MS {
-            pause(CHECK_MS).await;
+        while is_waiting() && monotonic_ms() - began_ms < BATCH_WINDOW_MS {
+            pause(CHECK_INTERVAL_MS).await;
         }
         self.is_gathering.set_value(false);
         self.lab.lines.set(self.latest.get_value());

@@ -7,7 +7,7 @@ use leptos::prelude::*;
 
 use super::{LeasesScreen, key_link};
 use crate::{
-    api::{LiveResource, Login, POLL_MS, leases},
+    api::{LiveResource, Login, POLL_INTERVAL_MS, leases},
     browser::{after, focus, spawn_apart},
     model::{
         failure::UserMessage,
@@ -21,10 +21,10 @@ use crate::{
 };
 
 /// Keys that are listed before the user asks for all.
-const FIRST_KEYS: usize = 200;
+const INITIAL_KEY_COUNT: usize = 200;
 /// Each read returns all keys, so a lease with more of them is read less often.
-const MANY_KEYS: u64 = 1_000;
-const SLOW_POLL_MS: u32 = 5_000;
+const SLOW_POLL_KEY_COUNT: u64 = 1_000;
+const SLOW_POLL_INTERVAL_MS: u32 = 5_000;
 
 /// The state of the open lease.
 #[derive(Clone, Copy)]
@@ -101,9 +101,9 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
 fn poll(id: String) -> LiveResource<Option<Arc<LeaseInfo>>> {
     LiveResource::of(id, async |id, _| Ok(leases::lease(id).await?.map(Arc::new))).every(|lease| {
         match lease {
-            Some(Some(lease)) if lease.key_count > MANY_KEYS => SLOW_POLL_MS,
-            Some(None) => SLOW_POLL_MS,
-            _ => POLL_MS,
+            Some(Some(lease)) if lease.key_count > SLOW_POLL_KEY_COUNT => SLOW_POLL_INTERVAL_MS,
+            Some(None) => SLOW_POLL_INTERVAL_MS,
+            _ => POLL_INTERVAL_MS,
         }
     })
 }
@@ -119,10 +119,14 @@ fn AllKeys(open: OpenLease) -> impl IntoView {
             .map(key_id::of_lease)
             .unwrap_or_default()
     });
-    let is_cut = move || !is_all.get() && keys.read().len() > FIRST_KEYS;
+    let is_cut = move || !is_all.get() && keys.read().len() > INITIAL_KEY_COUNT;
     let links = move || {
         let keys = keys.read();
-        let shown = if is_cut() { &keys[..FIRST_KEYS] } else { &keys };
+        let shown = if is_cut() {
+            &keys[..INITIAL_KEY_COUNT]
+        } else {
+            &keys
+        };
         shown
             .iter()
             .map(|key| view! { <li>{key_link(key)}</li> }.into_any())

@@ -10,14 +10,14 @@ use conclave_shared::api::lease::{LeaseInfo, LeaseList};
 use leptos::prelude::*;
 
 use crate::{
-    api::{LiveResource, POLL_MS, leases},
+    api::{LiveResource, POLL_INTERVAL_MS, leases},
     browser::{every, monotonic_ms},
     model::{address::Screen, key_id, leases::parse_id},
     parts::{Name, SearchBox, Title, ViewState, link_to},
 };
 
 /// Leases of one page.
-const PAGE: usize = 100;
+const PAGE_LEASES: usize = 100;
 
 /// State of the Leases screen.
 #[derive(Clone, Copy)]
@@ -36,8 +36,10 @@ pub(super) fn LeasesPage() -> impl IntoView {
     let (typed, start) = (route.param("lease"), route.param("start"));
     let subject = Signal::derive(move || start.get().unwrap_or_default());
     let page = LeasesScreen {
-        list: LiveResource::new(subject, async |start, _| leases::page(start, PAGE).await)
-            .every(|_| POLL_MS),
+        list: LiveResource::new(subject, async |start, _| {
+            leases::page(start, PAGE_LEASES).await
+        })
+        .every(|_| POLL_INTERVAL_MS),
         now: RwSignal::new(clock()),
         start,
         selected: Memo::new(move |_| parse_id(typed.read().as_deref()?)),

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
-const FIRST_WAITERS: usize = 3;
+const INITIAL_WAITER_COUNT: usize = 3;
 
 #[component]
 pub(super) fn EtcdLocks(found: LiveResource<EtcdQueues>) -> impl IntoView {
@@ -51,7 +51,7 @@ fn queue(queue: Memo<EtcdQueue>) -> AnyView {
     let shown = move || {
         let mut all = queue.get().contenders;
         if !is_open.get() {
-            all.truncate(FIRST_WAITERS + 1);
+            all.truncate(INITIAL_WAITER_COUNT + 1);
         }
         all
     };
@@ -72,7 +72,7 @@ fn queue(queue: Memo<EtcdQueue>) -> AnyView {
                 class="quiet-button"
                 testid="etcd-more"
                 label=move || if is_open.get() { "Show fewer waiters" } else { "Show more waiters" }
-                hidden=move || queue.read().waiting <= FIRST_WAITERS
+                hidden=move || queue.read().waiting <= INITIAL_WAITER_COUNT
                 on_click=move || is_open.set(!is_open.get_untracked())
             />
         </div>

@@ -11,7 +11,9 @@ use conclave_shared::{LockHolder, LockInfo, LockList};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Claims, Live, LiveResource, Loader, Login, POLL_MS, etcd_locks, http::FetchRequest},
+    api::{
+        Claims, Live, LiveResource, Loader, Login, POLL_INTERVAL_MS, etcd_locks, http::FetchRequest,
+    },
     browser::every,
     model::{
         access::{BrowserToken, ListedNames},
@@ -24,9 +26,9 @@ use crate::{
 };
 
 /// The shortest pause between two reads of the list, in milliseconds.
-const PAUSE_MS: u32 = 50;
+const MIN_PAUSE_MS: u32 = 50;
 /// Maximum number of locks listed for a prefix.
-const MOST: u32 = 200;
+const MAX_LOCKS: u32 = 200;
 
 /// State of the Locks screen.
 #[derive(Clone, Copy)]
@@ -60,8 +62,8 @@ pub(super) fn LocksPage() -> impl IntoView {
         locks.write().take(listed, requested_at);
         Ok(())
     })
-    .every(|_| POLL_MS)
-    .with_pause(PAUSE_MS)
+    .every(|_| POLL_INTERVAL_MS)
+    .with_pause(MIN_PAUSE_MS)
     .on_events(is_of_lock);
     let unlisted = Signal::derive(move || {
         let name = selected
@@ -70,14 +72,14 @@ pub(super) fn LocksPage() -> impl IntoView {
         name.unwrap_or_default()
     });
     let omitted = LiveResource::new(unlisted, async |name, _| one(name).await)
-        .every(|_| POLL_MS)
+        .every(|_| POLL_INTERVAL_MS)
         .on_events(is_of_lock);
     let page = LocksScreen {
         locks,
         polled,
         omitted,
         etcd: LiveResource::new(subject, async |prefix, _| etcd_locks::find(prefix).await)
-            .every(|found| found.map_or(POLL_MS, EtcdQueues::interval_ms)),
+            .every(|found| found.map_or(POLL_INTERVAL_MS, EtcdQueues::interval_ms)),
         now,
         selected,
         prefix,
@@ -169,7 +171,7 @@ async fn list(prefix: String) -> Result<LockList, ApiError> {
     };
     for prefix in prefixes {
         let target = format!(
-            "/api/locks?level=stale&limit={MOST}&prefix={}",
+            "/api/locks?level=stale&limit={MAX_LOCKS}&prefix={}",
             escape(&prefix)
         );
         let list: LockList = FetchRequest::get(target).timeout(3_000).json().await?;

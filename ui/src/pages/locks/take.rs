@@ -23,7 +23,7 @@ const TTLS: [(u64, &str); 5] = [
     (300_000, "5 min"),
     (3_600_000, "1 h"),
 ];
-const LONGEST_NAME: usize = 256;
+const MAX_NAME_BYTES: usize = 256;
 
 /// The button, and the dialog that it opens.
 #[component]
@@ -114,9 +114,9 @@ fn reason(name: &str, all: &[TabClaim]) -> Option<String> {
     if name.is_empty() {
         return Some("Enter a lock name.".to_owned());
     }
-    if name.len() > LONGEST_NAME {
+    if name.len() > MAX_NAME_BYTES {
         return Some(format!(
-            "The name is {} bytes, the limit is {LONGEST_NAME}.",
+            "The name is {} bytes, the limit is {MAX_NAME_BYTES}.",
             name.len()
         ));
     }
@@ -136,7 +136,7 @@ fn owner(who: &str) -> String {
         return label;
     }
     let mut owner = format!("{label} - {who}");
-    while owner.len() > LONGEST_NAME {
+    while owner.len() > MAX_NAME_BYTES {
         owner.pop();
     }
     owner

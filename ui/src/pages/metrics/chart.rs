@@ -7,20 +7,20 @@ use web_sys::{Element, MouseEvent};
 use super::{second_of, state::MetricsScreen, table::ChartTable};
 use crate::{
     api::Live,
-    browser::clock_of,
+    browser::time_of_day,
     model::metrics::{
         catalogue::{Chart, ChartLine},
-        chart::{COLUMNS, ROWS, area},
+        chart::{GRID_HEIGHT, GRID_WIDTH, area},
         plot::{Plot, PlotFrame},
     },
     parts::{Button, Line, Rows, Span, aria},
 };
 
 /// Number of distinct line styles.
-const STYLES: usize = 6;
+const STYLE_COUNT: usize = 6;
 /// Without a crosshair, a legend has the newest value of this many seconds. A second without a
 /// request has no percentile.
-const LATEST_S: usize = 5;
+const LEGEND_WINDOW_S: usize = 5;
 /// A time axis that is shorter than this shows seconds, milliseconds.
 const SHORT_AXIS_MS: u64 = 120_000;
 
@@ -89,7 +89,7 @@ fn Legend(
     let entries = move || {
         state.tick.track();
         let at = state.index();
-        let seconds = state.cursor.get().map_or(LATEST_S, |_| 1);
+        let seconds = state.cursor.get().map_or(LEGEND_WINDOW_S, |_| 1);
         let entry = |(index, line): (usize, ChartLine<'_>)| {
             let value = line
                 .points
@@ -144,7 +144,7 @@ fn tick((label, top): (String, String)) -> impl IntoView {
 }
 
 fn line(index: usize, path: Signal<String>) -> impl IntoView {
-    view! { <path class="metrics-line" data-line=(index % STYLES).to_string() d=path /> }
+    view! { <path class="metrics-line" data-line=(index % STYLE_COUNT).to_string() d=path /> }
 }
 
 /// The plot with its pointer handlers, and its time axis.
@@ -193,9 +193,9 @@ fn Picture(
     let clock = move |time_ms: u64| match frame.with(|it| it.to_ms.saturating_sub(it.from_ms)) {
         _ if time_ms == 0 => String::new(),
         ..SHORT_AXIS_MS => second_of(time_ms),
-        _ => clock_of(time_ms),
+        _ => time_of_day(time_ms),
     };
-    let view_box = || format!("0 0 {COLUMNS} {ROWS}");
+    let view_box = || format!("0 0 {GRID_WIDTH} {GRID_HEIGHT}");
     view! {
         <div
             class="metrics-plot"

@@ -22,7 +22,7 @@ use crate::{
 use state::MetricsScreen;
 
 /// Number of samples that the crosshair moves per arrow key press while Shift is held.
-const FAR: u64 = 10;
+const SHIFT_STEP_SAMPLES: u64 = 10;
 
 #[component]
 pub(super) fn MetricsPage() -> impl IntoView {
@@ -124,7 +124,11 @@ fn press(state: MetricsScreen, key: &KeyboardEvent) {
     let Some(last) = last.filter(|_| is_own && !key.ctrl_key() && !key.meta_key()) else {
         return;
     };
-    let step = if key.shift_key() { FAR } else { 1 };
+    let step = if key.shift_key() {
+        SHIFT_STEP_SAMPLES
+    } else {
+        1
+    };
     let at = state.cursor.get_untracked().unwrap_or(last);
     let next = match key.key().as_str() {
         "ArrowLeft" => at.saturating_sub(step),

@@ -4,12 +4,12 @@ use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, LiveResource, POLL_MS, metrics::series},
+    api::{Live, LiveResource, POLL_INTERVAL_MS, metrics::series},
     browser::monotonic_ms,
     model::{
         failure::ApiError,
         metrics::{
-            chart::{COLUMNS, share},
+            chart::{GRID_WIDTH, share},
             window::{append, index_of, start_at_first_sample},
         },
     },
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The default time range, seconds. The other range covers all samples that a node keeps.
-const SHORT_S: u64 = 5 * 60;
+const SHORT_RANGE_S: u64 = 5 * 60;
 /// Seconds refetched in each poll, because the newest sample was incomplete.
 const OVERLAP_S: u64 = 2;
 
@@ -65,7 +65,7 @@ impl MetricsScreen {
     /// Returns the time range selected in the URL, seconds.
     pub(super) fn range_s(self) -> u64 {
         let is_long = self.range.with(|range| range.as_deref() == Some("15m"));
-        if is_long { RANGE_S } else { SHORT_S }
+        if is_long { RANGE_S } else { SHORT_RANGE_S }
     }
 
     /// Calls `read` with the samples; `None` until the first samples arrive.
@@ -93,7 +93,7 @@ impl MetricsScreen {
                 Ok(())
             },
         )
-        .every(|_| POLL_MS)
+        .every(|_| POLL_INTERVAL_MS)
     }
 
     async fn load(self, range_s: u64) -> Result<(), ApiError> {
@@ -156,7 +156,7 @@ impl MetricsScreen {
         let (tick, drawn) = (self.tick.get_untracked(), self.drawn.get_untracked());
         // Until the line has moved by a pixel there is nothing to draw.
         let seconds = self.read(|data| data.times.len()).unwrap_or_default();
-        if drawn == 0 || tick >= drawn + (seconds / COLUMNS).max(1) as u64 {
+        if drawn == 0 || tick >= drawn + (seconds / GRID_WIDTH).max(1) as u64 {
             self.drawn.set(tick);
         }
     }

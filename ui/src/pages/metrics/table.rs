@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use super::{second_of, state::MetricsScreen};
 use crate::model::metrics::{
     catalogue::{Chart, ChartLine},
-    table::{ROWS, cell},
+    table::{MAX_ROWS, cell},
 };
 
 #[component]
@@ -19,7 +19,7 @@ pub(super) fn ChartTable(state: MetricsScreen, chart: &'static Chart) -> impl In
     let rows = move || {
         state.tick.track();
         state.read(|data| {
-            let (lines, seconds) = (chart.lines(data), data.times.len().div_ceil(ROWS).max(1));
+            let (lines, seconds) = (chart.lines(data), data.times.len().div_ceil(MAX_ROWS).max(1));
             let row = |row: usize| {
                 let to = data.times.len().saturating_sub(row * seconds);
                 let begin = second_of(data.times[to.saturating_sub(seconds)]);

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Changes of members that are searched for the names of removed ones.
-const EARLIER_CHANGES: usize = 1_000;
+const MAX_EARLIER_CHANGES: usize = 1_000;
 
 /// The command for a node that is none of the members, and none of the removed ones.
 fn follow_command(live: Live) -> Memo<String> {
@@ -20,7 +20,7 @@ fn follow_command(live: Live) -> Memo<String> {
         kinds: RowFilter::kinds("member"),
         ..RowFilter::default()
     };
-    let feed = ChangeFeed::start(filter.into(), EARLIER_CHANGES);
+    let feed = ChangeFeed::start(filter.into(), MAX_EARLIER_CHANGES);
     Memo::new(move |_| {
         let log = feed.log.read();
         let mut earlier = Vec::new();

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The interval between two dry runs, milliseconds.
-const DRY_RUN_MS: u32 = 2_000;
+const DRY_RUN_INTERVAL_MS: u32 = 2_000;
 
 /// State of the open dialog.
 #[derive(Debug, Clone, Copy)]
@@ -130,7 +130,7 @@ impl DialogState {
         *LiveResource::<()>::of(self.node.get_value(), async move |node, _| {
             self.dry_run(node).await
         })
-        .every(|_| DRY_RUN_MS)
+        .every(|_| DRY_RUN_INTERVAL_MS)
         .with_pause(0)
         .on_signal(move || self.is_busy.track())
     }

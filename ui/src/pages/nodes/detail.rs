@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Age above which a status is called old, milliseconds.
-const OLD_MS: u64 = 4_000;
+const OLD_AGE_MS: u64 = 4_000;
 /// The height that a bar may cover at the top or the bottom of the window, pixels.
 const BAR_PX: f64 = 64.0;
 
@@ -53,7 +53,7 @@ pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>
     let of = move |text: fn(&MemberView) -> String| Signal::derive(move || text(&row.read()));
     let outdated = move || {
         let ms = nodes.live.now.get().saturating_sub(dated()?.1);
-        (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
+        (ms > OLD_AGE_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
     after(0, || _ = reveal());
     view! {

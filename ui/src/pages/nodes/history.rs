@@ -5,7 +5,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, LiveResource, members},
-    browser::{clock_of, day_of, time_of, zone_of},
+    browser::{day_of, time_of, time_of_day, zone_of},
     model::{
         news::LiveEvent,
         nodes::timeline::{OutageRow, rows},
@@ -15,9 +15,9 @@ use crate::{
 };
 
 /// Polling interval, milliseconds.
-const EVERY_MS: u32 = 3_000;
+const POLL_INTERVAL_MS: u32 = 3_000;
 /// Number of rows that are shown at first.
-const NEWEST: usize = 5;
+const INITIAL_ROWS: usize = 5;
 
 /// A row in its place in the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,14 +35,18 @@ pub(super) fn EarlierOutages() -> impl IntoView {
     let timeline = LiveResource::of(String::new(), async move |_, _| {
         members::timeline(live).await
     })
-    .every(|_| EVERY_MS)
+    .every(|_| POLL_INTERVAL_MS)
     .on_events(|event| matches!(event, LiveEvent::Leader(_)));
     let all = Memo::new(move |_| timeline.look(rows));
     let shows_older = RwSignal::new(false);
     let opened = RwSignal::new(Vec::<String>::new());
     let shown = move || {
         let all = all.read();
-        let most = if shows_older.get() { all.len() } else { NEWEST };
+        let most = if shows_older.get() {
+            all.len()
+        } else {
+            INITIAL_ROWS
+        };
         listed(&all[..most.min(all.len())], &opened.read(), live.now.get())
     };
     let source = move || {
@@ -52,7 +56,7 @@ pub(super) fn EarlierOutages() -> impl IntoView {
             format!("Seen by {} since {since}. Times in {zone}.", it.node)
         })
     };
-    let older = move || all.read().len().saturating_sub(NEWEST);
+    let older = move || all.read().len().saturating_sub(INITIAL_ROWS);
     let older_label = move || match shows_older.get() {
         true => "Hide older".to_owned(),
         false => format!("Show {} older", older()),
@@ -100,7 +104,7 @@ fn listed(rows: &[OutageRow], opened: &[String], now_ms: u64) -> Vec<ListedRow> 
 /// Completes "since": `09:15`, `yesterday` or `28 Dec`.
 fn since(moment_ms: u64, now_ms: u64) -> String {
     match day_of(moment_ms, now_ms).as_str() {
-        "Today" => clock_of(moment_ms),
+        "Today" => time_of_day(moment_ms),
         "Yesterday" => "yesterday".to_owned(),
         day => day.to_owned(),
     }
@@ -131,7 +135,7 @@ fn line(listed: Memo<ListedRow>, opened: RwSignal<Vec<String>>) -> AnyView {
     view! {
         <li data-repeat=move || listed.read().is_repeat>
             <Span class="nodes-day" text=move || listed.get().day />
-            <time title=of(|it| time_of(it.time_ms))>{of(|it| clock_of(it.time_ms))}</time>
+            <time title=of(|it| time_of(it.time_ms))>{of(|it| time_of_day(it.time_ms))}</time>
             <span class="with-icon">{icon}<span><Name text=first.node /><Span text=of(|it| format!(" {}", it.text)) /></span></span>
             <span class="nodes-loss"><Span text=of(|it| format!("{} ", it.consequence)) />{each}</span>
         </li>

@@ -10,14 +10,14 @@ use crate::{
         address::Screen,
         invisible::visible,
         load::LoadState,
-        overview::activity::{EVENTS, RANKS, WINDOW_MS, WriteActivity, window_text},
+        overview::activity::{MAX_EVENTS, RANKING_LENGTH, WINDOW_MS, WriteActivity, window_text},
         text::grouped,
     },
     parts::{Button, LoadStatus, Name, Span, link_to},
 };
 
 /// Events of one request for earlier changes.
-pub(super) const PAGE: usize = 1_000;
+pub(super) const PAGE_EVENTS: usize = 1_000;
 
 /// Counts the changes of the last minutes, until the current owner is cleaned up.
 pub(super) fn follow(shared: OverviewState) -> Memo<WriteActivity> {
@@ -77,7 +77,7 @@ pub(super) fn ActivityCard(shared: OverviewState, activity: Memo<WriteActivity>)
     view! {
         <Card name="ov-activity" title="Activity" note=window aside=aside.into_any()>
             <LoadStatus state empty testid="activity-problem" />
-            <ol>{(0..RANKS).map(|rank| ranked(rank, activity, of_writers)).collect_view()}</ol>
+            <ol>{(0..RANKING_LENGTH).map(|rank| ranked(rank, activity, of_writers)).collect_view()}</ol>
         </Card>
     }
 }
@@ -88,7 +88,7 @@ fn load_window(shared: OverviewState) {
     Effect::new(move |left: Option<usize>| {
         let (log, now) = (changes.log.read(), shared.now.get());
         let Some(left) = left.filter(|_| log.covered.is_some()) else {
-            return EVENTS / PAGE;
+            return MAX_EVENTS / PAGE_EVENTS;
         };
         // The feed repeats a failed request by itself.
         if changes.is_loading.get() || changes.failure.read().is_some() || now == 0 {
@@ -102,7 +102,7 @@ fn load_window(shared: OverviewState) {
             return 0;
         }
         drop(log);
-        changes.load_older_by(PAGE);
+        changes.load_older_by(PAGE_EVENTS);
         left - 1
     });
 }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Longest time between two requests, milliseconds.
-const REFRESH_MS: u64 = 5_000;
+const REFRESH_INTERVAL_MS: u64 = 5_000;
 
 /// Follows the node's metrics, until the current owner is cleaned up.
 pub(super) fn follow() -> LiveResource<MetricsSeries> {
@@ -32,8 +32,11 @@ pub(super) fn follow() -> LiveResource<MetricsSeries> {
         }
         pause(100).await;
     };
-    LiveResource::of(String::new(), read)
-        .every(|series| series.map_or(REFRESH_MS, |it| it.step_ms.min(REFRESH_MS)) as u32)
+    LiveResource::of(String::new(), read).every(|series| {
+        series.map_or(REFRESH_INTERVAL_MS, |it| {
+            it.step_ms.min(REFRESH_INTERVAL_MS)
+        }) as u32
+    })
 }
 
 #[component]

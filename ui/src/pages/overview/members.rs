@@ -18,11 +18,11 @@ use crate::{
 };
 
 /// The width for a name in pixels. It fits the narrowest telephone.
-const NAME_ROOM: u32 = 250;
+const NAME_WIDTH_PX: u32 = 250;
 
 #[component]
 pub(super) fn MemberTable(shared: OverviewState) -> impl IntoView {
-    let names = short_names(shared, NAME_ROOM.into());
+    let names = short_names(shared, NAME_WIDTH_PX.into());
     view! {
         <div class="ov-members-frame">
             <table class="table ov-members">

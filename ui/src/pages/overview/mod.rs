@@ -19,7 +19,7 @@ use crate::{
         address::{Address, Screen},
         events::filter::RowFilter,
         overview::{
-            activity::{EVENTS, WriteActivity},
+            activity::{MAX_EVENTS, WriteActivity},
             table::MAX_SEATS,
             words,
         },
@@ -46,7 +46,7 @@ pub(super) fn OverviewPage() -> impl IntoView {
     let topology = follow_topology();
     let shared = OverviewState {
         topology,
-        changes: ChangeFeed::start(RowFilter::default().into(), EVENTS),
+        changes: ChangeFeed::start(RowFilter::default().into(), MAX_EVENTS),
         is_table: Memo::new(move |_| {
             topology.read().nodes.len() > MAX_SEATS
                 || route.address.read().get("view") == Some("table")

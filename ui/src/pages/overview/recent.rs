@@ -2,13 +2,13 @@
 
 use leptos::prelude::*;
 
-use super::{Card, OverviewState, activity::PAGE, more};
+use super::{Card, OverviewState, activity::PAGE_EVENTS, more};
 use crate::{
     api::Login,
     model::{
         access::ListedNames,
         address::Screen,
-        overview::recent::{Pace, ROWS, RecentChange, newest},
+        overview::recent::{MAX_ROWS, Pace, RecentChange, newest},
     },
     parts::{Age, LoadStatus, Name, Rows, Span, href},
 };
@@ -22,9 +22,9 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
     let newest = Memo::new(move |_| newest(&changes.log.read()));
     // A few large revisions, or one busy key, can fill the first request.
     Effect::new(move || {
-        let is_short = newest.read().len() < ROWS;
+        let is_short = newest.read().len() < MAX_ROWS;
         if is_short && !changes.is_loading.get() && changes.failure.read().is_none() {
-            changes.load_older_by(PAGE);
+            changes.load_older_by(PAGE_EVENTS);
         }
     });
     let (shown, status) = (RwSignal::new(Vec::new()), RwSignal::new(String::new()));

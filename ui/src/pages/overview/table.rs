@@ -12,7 +12,7 @@ use crate::{
     model::{
         member::MemberView,
         overview::{
-            table::{CENTRE, LINE, Layout, RADIUS, WIDTH},
+            table::{CENTRE, LINE_HEIGHT, Layout, RADIUS, WIDTH},
             words,
         },
         seats::NodeRole,
@@ -153,10 +153,10 @@ fn Seat(
     let label_at = move || {
         let (x, y) = spot()?.label;
         let is_raised = member.read().at == 0 && !problem().is_empty();
-        Some(translate(x, if is_raised { y - LINE } else { y }))
+        Some(translate(x, if is_raised { y - LINE_HEIGHT } else { y }))
     };
     let line = |class: &'static str, row: f64, text: Signal<String>| {
-        view! { <text class=class data-testid=class.strip_prefix("ov-") y=px(row * LINE)>{text}</text> }.into_any()
+        view! { <text class=class data-testid=class.strip_prefix("ov-") y=px(row * LINE_HEIGHT)>{text}</text> }.into_any()
     };
     view! {
         <g

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use conclave_test_support::Random;
+
 use super::{
     tests::{change, record},
     *,
 };
-use crate::model::value::diff::tests::DiffRng;
 
 const STEPS: usize = 80;
 
@@ -77,7 +78,7 @@ impl ModelAuthor {
         self.removed.push((self.text(), refused));
     }
 
-    fn edit(&mut self, line: String, random: &mut DiffRng) {
+    fn edit(&mut self, line: String, random: &mut Random) {
         let old = self.text();
         let mut lines: Vec<&str> = old.lines().collect();
         let at = random.below(lines.len() + 1);
@@ -136,7 +137,7 @@ impl ModelAuthor {
     }
 
     /// Chooses one of the ways out of a comparison.
-    fn resolve(&mut self, key: &mut ModelKey, compared: &DraftMerge, random: &mut DiffRng) {
+    fn resolve(&mut self, key: &mut ModelKey, compared: &DraftMerge, random: &mut Random) {
         let theirs = compared.theirs.as_ref();
         let shown = theirs.map_or("", |it| it.text().unwrap());
         match random.below(6) {
@@ -156,7 +157,7 @@ impl ModelAuthor {
         }
     }
 
-    fn act(&mut self, key: &mut ModelKey, line: String, random: &mut DiffRng) {
+    fn act(&mut self, key: &mut ModelKey, line: String, random: &mut Random) {
         let is_writing = self.state.is_writing();
         match (random.below(14), self.state.compared.clone()) {
             (0 | 1, _) => self.take_event(key),
@@ -187,7 +188,7 @@ impl ModelAuthor {
 
 /// Returns the number of writes.
 fn run(seed: u64) -> usize {
-    let mut random = DiffRng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let mut random = Random::new(seed);
     let versions = vec![Ok(record("a\nb\nc\n", 1))];
     let mut key = ModelKey { versions };
     let mut authors: [ModelAuthor; 2] = Default::default();

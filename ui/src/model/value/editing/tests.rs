@@ -282,10 +282,10 @@ fn after_a_comparison_is_left_and_the_draft_discarded_the_value_is_read() {
 #[test]
 fn the_oldest_discarded_draft_makes_room() {
     let mut editing = opened("a", 5);
-    for number in 0..=DISCARDED_DRAFTS {
+    for number in 0..=MAX_DISCARDED_DRAFTS {
         editing.typed(&number.to_string());
         editing.discard();
     }
-    assert_eq!(editing.dropped.len(), DISCARDED_DRAFTS);
+    assert_eq!(editing.dropped.len(), MAX_DISCARDED_DRAFTS);
     assert_eq!(editing.dropped[0].0.text(), Some("1"));
 }

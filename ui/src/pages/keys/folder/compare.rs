@@ -19,7 +19,7 @@ use crate::{
     model::{
         failure::{ApiError, UserMessage},
         folder::{
-            compare::{self, ComparedValues, LISTED},
+            compare::{self, ComparedValues, PAGE_DIFFERENCES},
             names,
         },
         key_id,
@@ -30,8 +30,8 @@ use crate::{
 };
 
 /// Entries of the parent folder that are searched for folders to offer, and the most offers.
-const NEIGHBOURS: usize = 200;
-const OFFERS: usize = 12;
+const MAX_NEIGHBOURS: usize = 200;
+const MAX_OFFERS: usize = 12;
 
 type FolderComparison = LiveResource<Vec<Arc<ComparedValues>>>;
 
@@ -73,11 +73,11 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
 /// Buttons for the folders beside this one, if the token may list them.
 fn offers(folder: OpenFolder) -> AnyView {
     let found = LiveResource::<Vec<String>>::of(folder.prefix(), async |prefix, _| {
-        let page = api::keys::first(names::parent(prefix), "/", NEIGHBOURS).await?;
+        let page = api::keys::first(names::parent(prefix), "/", MAX_NEIGHBOURS).await?;
         let all = page.folders.into_iter().map(|it| it.prefix);
         Ok(all
             .filter(|it| names::why_no_pair(prefix, it).is_none())
-            .take(OFFERS)
+            .take(MAX_OFFERS)
             .collect())
     })
     .on_folder(names::parent(&folder.prefix()).to_owned());
@@ -116,7 +116,8 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         .on_folder(stored.get_value());
     let (chosen, page) = (ChosenKeys::default(), RwSignal::new(0_u64));
     let total = move || found.look(Vec::len);
-    let skipped = move || page.get() as usize % total().div_ceil(LISTED).max(1) * LISTED;
+    let skipped =
+        move || page.get() as usize % total().div_ceil(PAGE_DIFFERENCES).max(1) * PAGE_DIFFERENCES;
     let summary = move || {
         found.look(|keys| match keys.len() as u64 {
             0 => format!("{here} and {there} have the same keys and values."),
@@ -126,10 +127,17 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
             ),
         })
     };
-    let listed =
-        move || found.look(|keys| keys.iter().skip(skipped()).take(LISTED).cloned().collect());
+    let listed = move || {
+        found.look(|keys| {
+            keys.iter()
+                .skip(skipped())
+                .take(PAGE_DIFFERENCES)
+                .cloned()
+                .collect()
+        })
+    };
     let turn = move || {
-        let left = total().saturating_sub(skipped() + LISTED);
+        let left = total().saturating_sub(skipped() + PAGE_DIFFERENCES);
         if left == 0 {
             "First keys".to_owned()
         } else {
@@ -141,7 +149,7 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         <Line class="keys-wrap" testid="compare-summary" role="status" text=move || if_known(*found, total() == 0, summary()) />
         {toolbar(folder, stored, found, chosen)}
         {differences::list(folder, Arc::new(listed), ["missing here", "different", "only here: a copy deletes it"], Some(chosen), None)}
-        <Button label=turn testid="compare-next" hidden={move || total() <= LISTED} on_click=move || page.set(page.get_untracked() + 1) />
+        <Button label=turn testid="compare-next" hidden={move || total() <= PAGE_DIFFERENCES} on_click=move || page.set(page.get_untracked() + 1) />
     }
     .into_any()
 }

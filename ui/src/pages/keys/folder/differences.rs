@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// In a list of at most this length, the rows begin open.
-const OPEN_ROWS: usize = 5;
+const MAX_OPEN_ROWS: usize = 5;
 
 /// The ids of the keys whose checkbox is set.
 pub(super) type ChosenKeys = RwSignal<BTreeSet<String>>;
@@ -32,7 +32,7 @@ pub(super) fn list(
     let each = Arc::clone(&keys);
     let row = move |key: Memo<Arc<ComparedValues>>| {
         let first = key.get();
-        let is_open = RwSignal::new(keys().len() <= OPEN_ROWS);
+        let is_open = RwSignal::new(keys().len() <= MAX_OPEN_ROWS);
         let name = names::relative(&folder.prefix(), &first.id);
         let check = chosen.map(|chosen| checkbox(chosen, first.id.clone(), name.clone()));
         let word = move || {

@@ -19,7 +19,7 @@ use crate::{
     model::{
         failure::ApiError,
         folder::{
-            import::{FILE_BYTES, ImportFile},
+            import::{ImportFile, MAX_FILE_BYTES},
             names,
         },
         key_id,
@@ -46,7 +46,7 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
     let source = move || names::completed(&typed.read(), &folder.prefix());
     let choose = move |event| {
         spawn(async move {
-            let Some(chosen) = chosen_file(event, FILE_BYTES + 1).await else {
+            let Some(chosen) = chosen_file(event, MAX_FILE_BYTES + 1).await else {
                 return file.set(Err("The file cannot be read. Choose it again.".to_owned()));
             };
             let parsed = ImportFile::parse(&chosen.name, &chosen.bytes);

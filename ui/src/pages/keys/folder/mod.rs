@@ -28,8 +28,8 @@ const TABS: &[(&str, &str)] = &[
 /// The values of the URL's `tab`.
 const TAB_NAMES: [&str; 4] = ["", "history", "compare", "space"];
 /// The tabs wait for the folder's first rows in the tree, in at most this many steps of about two frames.
-const ROW_CHECKS: u32 = 10;
-const ROW_CHECK_MS: u32 = 32;
+const MAX_ROW_CHECKS: u32 = 10;
+const ROW_CHECK_INTERVAL_MS: u32 = 32;
 
 /// The folder that the pane shows. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -113,9 +113,9 @@ fn after_tree(keys: Keys, folder: String) -> RwSignal<bool> {
     let is_ready = RwSignal::new(!is_opening());
     if !is_ready.get_untracked() {
         spawn(async move {
-            for _ in 0..ROW_CHECKS {
+            for _ in 0..MAX_ROW_CHECKS {
                 let has_rows = !is_opening();
-                pause(ROW_CHECK_MS).await;
+                pause(ROW_CHECK_INTERVAL_MS).await;
                 if has_rows {
                     break;
                 }

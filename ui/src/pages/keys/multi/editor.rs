@@ -12,7 +12,7 @@ use crate::{
         connection::StreamStatus,
         failure::UserMessage,
         value::{
-            draft::DISCARDED_DRAFTS,
+            draft::MAX_DISCARDED_DRAFTS,
             line_ends,
             record::{KeyRecord, RecordStamps},
             secret::is_secret,
@@ -121,7 +121,7 @@ impl MultiEditor {
     /// Ends the draft, and keeps it for [`Self::fetch_back`].
     pub(super) fn discard(self) {
         if let Some(draft) = untrack(|| self.draft()).filter(MultiDraft::is_changed) {
-            let is_full = untrack(|| self.discarded()) >= DISCARDED_DRAFTS;
+            let is_full = untrack(|| self.discarded()) >= MAX_DISCARDED_DRAFTS;
             let mut all = self.drafts.discarded.write();
             if is_full && let Some(oldest) = all.iter().position(|it| it.seen.key == draft.seen.key)
             {

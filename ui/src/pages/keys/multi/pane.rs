@@ -34,9 +34,9 @@ use crate::{
 };
 
 /// Bytes that are shown of a binary value.
-const HEX_BYTES: usize = 256;
+const MAX_HEX_BYTES: usize = 256;
 /// The shortest pause between two reads, milliseconds.
-const PAUSE_MS: u32 = 250;
+const MIN_PAUSE_MS: u32 = 250;
 const SAVE_FIRST: &str = "Save or discard your changes first.";
 
 #[component]
@@ -57,8 +57,8 @@ fn pane(key: &str, hash: Memo<Option<String>>) -> impl IntoView + use<> {
         }
         Ok(())
     })
-    .with_pause(PAUSE_MS)
-    .every(|_| super::CHECK_MS)
+    .with_pause(MIN_PAUSE_MS)
+    .every(|_| super::CHECK_INTERVAL_MS)
     .on_signal(move || drop((hash.get(), is_deciding.get())));
     let has_secret = editor.has_secret();
     let is_loaded = move || editor.shown.read().is_some();
@@ -196,7 +196,7 @@ fn ValueCard(editor: MultiEditor, value: MultiValue, is_hidden: Memo<bool>) -> i
     let facts = format!("{}, {content_type}, written ", size(bytes.len() as u64));
     let masked = secret::masked(&editor.key.read_value(), &bytes);
     let hidden = secret::hidden(&bytes);
-    let dump = hex::dump(&bytes[..HEX_BYTES.min(bytes.len())]);
+    let dump = hex::dump(&bytes[..MAX_HEX_BYTES.min(bytes.len())]);
     let content = (bytes, content_type.clone());
     let (is_binary, original) = (text.is_none(), text.clone().unwrap_or_default());
     let format = SyntaxRule::of(

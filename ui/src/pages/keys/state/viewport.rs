@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Maximum length of the list of open folders in the URL, bytes.
-const OPEN_BYTES: usize = 1_500;
+const MAX_OPEN_LIST_BYTES: usize = 1_500;
 
 impl Keys {
     /// Registers the scroll container.
@@ -143,7 +143,7 @@ impl Keys {
             inner.tree.toggle(folder);
             open = inner.tree.open_folders().join("\n");
         });
-        let open = (1..OPEN_BYTES)
+        let open = (1..MAX_OPEN_LIST_BYTES)
             .contains(&open.len())
             .then_some(open.as_str());
         self.route.address.get_untracked().with("open", open)

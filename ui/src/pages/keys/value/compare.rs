@@ -17,11 +17,11 @@ use crate::{
 };
 
 /// Maximum chunks rendered. Above this, no side can be chosen.
-const MOST_CHUNKS: usize = 300;
+const MAX_CHUNKS: usize = 300;
 /// Maximum lines rendered per chunk.
-const MOST_LINES: usize = 300;
+const MAX_LINES: usize = 300;
 /// Unchanged lines shown before and after a change.
-const CONTEXT: usize = 2;
+const CONTEXT_LINES: usize = 2;
 
 const SIDES: [Side; 3] = [Side::Opened, Side::Theirs, Side::Yours];
 
@@ -113,10 +113,10 @@ fn table(work: KeyEditor, compared: &DraftMerge) -> impl IntoView + use<> {
     let rows = chunks
         .iter()
         .enumerate()
-        .take(MOST_CHUNKS)
+        .take(MAX_CHUNKS)
         .map(row)
         .collect_view();
-    let left_out = if chunks.len() > MOST_CHUNKS {
+    let left_out = if chunks.len() > MAX_CHUNKS {
         "Too many changes to show. Edit the merge, save your version, or take theirs."
     } else {
         ""
@@ -156,11 +156,15 @@ fn plain(text: &str) -> Vec<Token> {
 /// Shows an unchanged chunk, collapsed to the lines next to a change.
 fn unchanged(chunk: &Chunk, is_first: bool, is_last: bool) -> impl IntoView + use<> {
     let all = lines(&chunk.opened);
-    let head = if is_first { 0 } else { CONTEXT.min(all.len()) };
+    let head = if is_first {
+        0
+    } else {
+        CONTEXT_LINES.min(all.len())
+    };
     let tail = if is_last {
         0
     } else {
-        CONTEXT.min(all.len() - head)
+        CONTEXT_LINES.min(all.len() - head)
     };
     let gap = match (all.len() - head - tail) as u64 {
         0 => String::new(),
@@ -193,13 +197,13 @@ fn cell(work: KeyEditor, at: usize, chunk: &Chunk, side: Side) -> impl IntoView 
     let texts = shown
         .iter()
         .enumerate()
-        .take(MOST_LINES)
+        .take(MAX_LINES)
         .map(marked)
         .collect_view();
     let note = match shown.len() {
         0 => "no lines".to_owned(),
-        1..=MOST_LINES => String::new(),
-        all => count((all - MOST_LINES) as u64, "more line", "more lines"),
+        1..=MAX_LINES => String::new(),
+        all => count((all - MAX_LINES) as u64, "more line", "more lines"),
     };
     view! {
         <div class="compare-cell" data-side=name data-taken=is_taken>

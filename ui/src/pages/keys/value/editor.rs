@@ -7,7 +7,7 @@ use leptos::prelude::*;
 
 use super::{
     foot::TAB_HINT,
-    showing::{PART, SHOW_FIRST, ValueView},
+    showing::{PART_BYTES, SHOW_FIRST, ValueView},
     text_area::TextArea,
 };
 use crate::{
@@ -58,7 +58,7 @@ pub(super) fn Editor(shown: ValueView) -> impl IntoView {
         <Line testid="value-file" text=file />
         // The field is only hidden, so that it keeps its cursor and what Ctrl+Z takes back.
         <div class="value-fill" hidden=move || is_diff.get()>
-            <SecretGate masked format hint is_shown=shown.is_secret_shown>{content(shown)}</SecretGate>
+            <SecretGate masked format hint is_shown=shown.is_secret_shown>{text_or_bytes(shown)}</SecretGate>
         </div>
         {unsaved}
         <WhyOff denied=move || work.denied() />
@@ -66,7 +66,7 @@ pub(super) fn Editor(shown: ValueView) -> impl IntoView {
     .into_any()
 }
 
-fn content(shown: ValueView) -> AnyView {
+fn text_or_bytes(shown: ValueView) -> AnyView {
     let ValueView {
         work,
         rule,
@@ -134,7 +134,11 @@ fn bytes(
     let dump = move || {
         let state = work.state.read();
         let bytes = state.exact_bytes();
-        let most = if is_part.get() { PART } else { usize::MAX };
+        let most = if is_part.get() {
+            PART_BYTES
+        } else {
+            usize::MAX
+        };
         let part = &bytes[..most.min(bytes.len())];
         let text = match mode.get() {
             // Only a whole message can be decoded.
@@ -182,7 +186,7 @@ fn changes(
     draft: &Draft,
     switch: Option<RwSignal<bool>>,
 ) -> AnyView {
-    let new = Some(draft.content(&id, opened));
+    let new = Some(draft.bytes_and_type(&id, opened));
     let old = opened.map(|it| (it.bytes.clone(), it.content_type.clone()));
     let value = |(bytes, content_type)| PlanValue {
         bytes,

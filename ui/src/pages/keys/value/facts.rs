@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use super::{editors::KeyEditor, reading, showing::ValueView, write::clock};
 use crate::{
     api::{Health, Live, LiveResource, folders, multi, values},
-    browser::{clock_of, day_of},
+    browser::{day_of, time_of_day},
     model::{
         address::Screen,
         events::row::author,
@@ -47,7 +47,7 @@ fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LiveResource<Opti
 fn lock_holder(key: String) -> LiveResource<Option<(String, u64)>> {
     let is_alone = reading::is_alone();
     LiveResource::of(key.clone(), async |key, _| values::lock_holder(key).await)
-        .with_pause(reading::PAUSE_MS)
+        .with_pause(reading::MIN_PAUSE_MS)
         .on_events(move |event| matches!(event, LiveEvent::Lock(change) if change.lock == key))
         .on_signal(move || is_alone.with(|_| ()))
 }
@@ -86,7 +86,7 @@ pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
     let exists = LiveResource::of(work.key(), async move |key, _| {
         Ok(is_editable && hash.read().is_some() && multi::exists(key).await?)
     })
-    .with_pause(reading::PAUSE_MS)
+    .with_pause(reading::MIN_PAUSE_MS)
     .on_signal(move || hash.with(|_| ()));
     let is_multi = Memo::new(move |_| exists.look(|it| *it));
     let text = move || {
@@ -187,7 +187,7 @@ pub(super) fn Details(shown: ValueView, last: LastChange) -> impl IntoView {
             record.map(|it| text(&it)).unwrap_or_default()
         })
     };
-    let moment = move |ms: u64| format!("{}, {}", day_of(ms, now.get()), clock_of(ms));
+    let moment = move |ms: u64| format!("{}, {}", day_of(ms, now.get()), time_of_day(ms));
     let changed = move |record: &KeyRecord| {
         let known = last.get().flatten();
         dated(
@@ -219,7 +219,7 @@ pub(super) fn Details(shown: ValueView, last: LastChange) -> impl IntoView {
     view! {
         <dl class="properties value-facts" data-testid="value-facts">
             <Fact label="Size" testid="value-size" value=of(Box::new(|it| size(it.bytes.len() as u64))) />
-            <Fact label="Content" testid="value-guess" value=of(Box::new(move |it| content(it, shown.rule.get().format))) />
+            <Fact label="Content" testid="value-guess" value=of(Box::new(move |it| format_label(it, shown.rule.get().format))) />
             <Fact label="Last change" testid="value-revision" value=of(Box::new(changed)) />
             <Fact label="Created" testid="value-created" value=of(Box::new(created)) />
             <Fact label="Version" testid="value-version" value=of(Box::new(|it| grouped(it.version))) />
@@ -239,7 +239,7 @@ fn dated(time: Option<String>, revision: u64) -> String {
     }
 }
 
-fn content(record: &KeyRecord, format: Option<ValueFormat>) -> String {
+fn format_label(record: &KeyRecord, format: Option<ValueFormat>) -> String {
     let ends = match record.ends() {
         LineEndings::Lf => "",
         LineEndings::CrLf => ", CRLF",

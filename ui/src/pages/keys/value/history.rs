@@ -3,7 +3,7 @@
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, reading::PAUSE_MS, write};
+use super::{editors::KeyEditor, reading::MIN_PAUSE_MS, write};
 use crate::{
     api::{LiveResource, values},
     browser::{focus, spawn},
@@ -22,7 +22,7 @@ use crate::{
 /// Approximate limit on the value bytes in one page of history.
 const PAGE_BYTES: usize = 1 << 20;
 /// Pages by which writes may lengthen the list. After that, its oldest versions make room.
-const NEW_PAGES: usize = 10;
+const MAX_NEW_PAGES: usize = 10;
 
 /// The versions that are loaded, newest first.
 #[derive(Clone, Copy)]
@@ -52,7 +52,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         oldest: RwSignal::new(0),
     };
     let newest = LiveResource::<()>::of(work.key(), async move |_, _| list.load_newest().await)
-        .with_pause(PAUSE_MS)
+        .with_pause(MIN_PAUSE_MS)
         .on_events(move |event| event.key_id() == Some(work.key()));
     let problem = move || match newest.failure() {
         Some(why) if why.status() == 404 && !why.is_temporary() => list.nothing().into(),
@@ -230,14 +230,14 @@ impl VersionList {
     async fn load_newest(self) -> Result<(), ApiError> {
         let mut fresh = self.page(None).await?;
         let known = untrack(|| self.revisions());
-        for _ in 1..NEW_PAGES {
+        for _ in 1..MAX_NEW_PAGES {
             let before = next_page(&fresh);
             if known.is_empty() || before <= known.first().copied() {
                 break;
             }
             append(&mut fresh, self.page(before).await?);
         }
-        let most = self.requested.get_value() + (NEW_PAGES + 1) * self.page_length();
+        let most = self.requested.get_value() + (MAX_NEW_PAGES + 1) * self.page_length();
         self.history.update(|shown| {
             if let Some(earlier) = shown.take() {
                 join(&mut fresh, earlier, most);

@@ -26,14 +26,14 @@ use crate::{
 
 /// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value
 /// limit.
-pub(super) const FILE_BYTES: u32 = 4 << 20;
+pub(super) const MAX_FILE_BYTES: u32 = 4 << 20;
 
 #[component]
 pub(super) fn KeyMenu(shown: ValueView) -> impl IntoView {
     let (work, route, open) = (shown.work, ViewState::from_context(), RwSignal::new(""));
     let choose = move |event: Event| {
         spawn(async move {
-            if let Some(file) = chosen_file(event, FILE_BYTES).await {
+            if let Some(file) = chosen_file(event, MAX_FILE_BYTES).await {
                 let opened = work.opened();
                 let draft =
                     Draft::replacing(opened.as_deref(), file.name, file.bytes, &file.content_type);

@@ -49,9 +49,9 @@ const TABS: &[(&str, &str)] = &[
 ];
 /// The value of the parameter `past` that opens each tab.
 const TAB_PARAMS: [&str; 3] = ["", "open", "details"];
-const VALUE: usize = 0;
-const HISTORY: usize = 1;
-const DETAILS: usize = 2;
+const VALUE_TAB: usize = 0;
+const HISTORY_TAB: usize = 1;
+const DETAILS_TAB: usize = 2;
 
 #[component]
 pub(super) fn ValuePane(key: String) -> impl IntoView {
@@ -131,13 +131,13 @@ fn Panels(shown: ValueView, state: Memo<&'static str>, loader: Loader) -> impl I
     let (work, route) = (shown.work, ViewState::from_context());
     let past = route.param("past");
     let tab = Memo::new(move |_| match past.read().as_deref() {
-        None => VALUE,
-        Some("details") => DETAILS,
-        Some(_) => HISTORY,
+        None => VALUE_TAB,
+        Some("details") => DETAILS_TAB,
+        Some(_) => HISTORY_TAB,
     });
     let is_read = Memo::new(move |_| matches!(state.get(), "here" | "absent"));
     let has_history =
-        Memo::new(move |had| had == Some(&true) || (tab.get() == HISTORY && is_read.get()));
+        Memo::new(move |had| had == Some(&true) || (tab.get() == HISTORY_TAB && is_read.get()));
     let is_compared = Memo::new(move |_| work.state.read().compared.is_some());
     // A save from another tab can end in a conflict, which must be seen.
     Effect::new(move |earlier: Option<()>| {
@@ -166,14 +166,14 @@ fn Panels(shown: ValueView, state: Memo<&'static str>, loader: Loader) -> impl I
             <Line class="quiet" testid="value-key-note" text=key_id::why_not_editable(&work.key()).unwrap_or_default() />
             <Line class="waiting" text=move || if state.get() == "loading" { "Loading value…" } else { "" } />
             {move || (state.get() == "absent").then(|| view! { <facts::Absence work /> }.into_any())}
-            <div class="value-fill" hidden=move || tab.get() != VALUE>{body}</div>
-            <div class="value-page" hidden=move || tab.get() != HISTORY>
+            <div class="value-fill" hidden=move || tab.get() != VALUE_TAB>{body}</div>
+            <div class="value-page" hidden=move || tab.get() != HISTORY_TAB>
                 {move || has_history.get().then(|| view! { <history::Versions work /> }.into_any())}
             </div>
-            <div class="value-page" hidden=move || tab.get() != DETAILS><facts::Details shown last /></div>
+            <div class="value-page" hidden=move || tab.get() != DETAILS_TAB><facts::Details shown last /></div>
         </Tabs>
-        <footer class="pane-foot" hidden=move || tab.get() == DETAILS || is_compared.get()>
-            <foot::Foot shown last is_editor_shown=Signal::derive(move || is_read.get() && tab.get() == VALUE) />
+        <footer class="pane-foot" hidden=move || tab.get() == DETAILS_TAB || is_compared.get()>
+            <foot::Foot shown last is_editor_shown=Signal::derive(move || is_read.get() && tab.get() == VALUE_TAB) />
         </footer>
     }
     .into_any()

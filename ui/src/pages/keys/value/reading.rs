@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The shortest pause between two reads of a key, milliseconds.
-pub(super) const PAUSE_MS: u32 = 250;
+pub(super) const MIN_PAUSE_MS: u32 = 250;
 
 /// Returns whether the serving node is known to have no leader.
 pub(super) fn is_alone() -> Memo<bool> {
@@ -34,7 +34,7 @@ pub(super) fn follow(work: KeyEditor) -> Loader {
         let level = ReadLevel::ALL.into_iter().find(|it| it.as_str() == level);
         read(work, live, level).await
     })
-    .with_pause(PAUSE_MS)
+    .with_pause(MIN_PAUSE_MS)
     // Only lost events matter here. The others reach the editor, which knows of a draft.
     .on_events(|_| false);
     work.loader.set_value(Some(loader));

@@ -20,9 +20,9 @@ use crate::{
 /// Says that a masked view cannot be edited.
 pub(in crate::pages::keys) const SHOW_FIRST: &str = "Show the secret to edit the value.";
 /// Values larger than this many bytes are initially shown truncated.
-const WHOLE_WITHIN: usize = 256 << 10;
+const MAX_WHOLE_BYTES: usize = 256 << 10;
 /// Bytes shown of a truncated value.
-pub(super) const PART: usize = 64 << 10;
+pub(super) const PART_BYTES: usize = 64 << 10;
 
 /// The state that the menu, the editor and the foot share.
 #[derive(Clone, Copy)]
@@ -81,7 +81,7 @@ impl ValueView {
             (true, true) => Some(String::new()),
             (true, false) => Some(masked_edit(judged_key().as_deref(), &work.state.read())),
         });
-        let is_large = move || work.state.read().shown_bytes().len() > WHOLE_WITHIN;
+        let is_large = move || work.state.read().shown_bytes().len() > MAX_WHOLE_BYTES;
         Self {
             work,
             mode: Memo::new(move |_| ValueMode::of(&work.state.read(), chosen.read().as_deref())),
@@ -130,7 +130,11 @@ impl ValueView {
 
     /// Returns the text of the field.
     pub(super) fn text(self) -> String {
-        let most = if self.is_part.get() { PART } else { usize::MAX };
+        let most = if self.is_part.get() {
+            PART_BYTES
+        } else {
+            usize::MAX
+        };
         self.formatted().unwrap_or_else(|| {
             beginning(self.work.state.read().text().unwrap_or_default(), most).to_owned()
         })

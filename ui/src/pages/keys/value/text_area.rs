@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// Largest text that gets colours, bytes.
-const COLOURED_BYTES: usize = 64 << 10;
+const MAX_COLOURED_BYTES: usize = 64 << 10;
 /// Height of a line in pixels, as in the style sheet, and the lines that fill any screen.
 const LINE_PX: usize = 22;
-const LINES: usize = 150;
+const SCREEN_LINES: usize = 150;
 
 #[component]
 pub(in crate::pages::keys) fn TextArea(
@@ -43,7 +43,7 @@ pub(in crate::pages::keys) fn TextArea(
     let format = move || {
         rule.get()
             .format
-            .filter(|_| text.read().len() <= COLOURED_BYTES)
+            .filter(|_| text.read().len() <= MAX_COLOURED_BYTES)
     };
     let colours = move || Some(colours(format()?, &text.read(), first.get()));
     let marked = Memo::new(move |_| {
@@ -103,12 +103,12 @@ pub(in crate::pages::keys) fn TextArea(
 
 /// Returns the visible line numbers: those after the first `skipped` of `count` lines.
 fn numbers(skipped: usize, count: usize) -> String {
-    let visible = (skipped + 1..=count).take(LINES);
+    let visible = (skipped + 1..=count).take(SCREEN_LINES);
     visible.fold(String::new(), |all, line| all + &line.to_string() + "\n")
 }
 
 fn colours(format: ValueFormat, text: &str, skipped: usize) -> AnyView {
-    colour_spans(coloured_lines(format, text, skipped, LINES))
+    colour_spans(coloured_lines(format, text, skipped, SCREEN_LINES))
 }
 
 /// Keeps the field's text equal to `text`. The cursor starts at the top.

@@ -8,7 +8,7 @@ use leptos::prelude::*;
 
 use super::{
     editors::KeyEditor,
-    menu::FILE_BYTES,
+    menu::MAX_FILE_BYTES,
     questions::PaneQuestion,
     undo::{UndoableSave, put_back},
 };
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// How long a deletion can be undone, milliseconds.
-pub(super) const UNDO_MS: u32 = 10_000;
+pub(super) const UNDO_WINDOW_MS: u32 = 10_000;
 
 /// The outcome of a write.
 enum SaveOutcome {
@@ -93,7 +93,7 @@ pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
     let Some((draft, base, opened)) = now else {
         return;
     };
-    let (bytes, content_type) = draft.content(&work.key(), opened.as_ref());
+    let (bytes, content_type) = draft.bytes_and_type(&work.key(), opened.as_ref());
     let write = ApiWrite::put(&work.key())
         .cas(over)
         .content_type(&content_type)
@@ -219,13 +219,15 @@ pub(super) fn delete(work: KeyEditor, record: Arc<KeyRecord>) {
                 let revision = answer
                     .number("conclave-revision")
                     .unwrap_or(record.revision);
-                let until_ms = clock() + u64::from(UNDO_MS);
+                let until_ms = clock() + u64::from(UNDO_WINDOW_MS);
                 let mut is_back = false;
                 work.update(|state| is_back = state.gone(revision, Deletion { record, until_ms }));
                 after(0, || {
                     focus(".value:focus-within [data-testid=undo-delete]");
                 });
-                after(UNDO_MS, move || work.update(|state| state.deleted = None));
+                after(UNDO_WINDOW_MS, move || {
+                    work.update(|state| state.deleted = None)
+                });
                 if is_back {
                     work.read();
                 }
@@ -382,8 +384,8 @@ fn refusal(undone: &str, why: &ApiError) -> String {
         (Some(ErrorCode::LeaseGone), _) => format!("{undone}: the key's lease has ended."),
         (Some(ErrorCode::TooLarge), Some(limit)) => match count {
             Some(bytes) => {
-                // Only the first `FILE_BYTES` of a larger file were read and sent.
-                let is_truncated = bytes == u64::from(FILE_BYTES);
+                // Only the first `MAX_FILE_BYTES` of a larger file were read and sent.
+                let is_truncated = bytes == u64::from(MAX_FILE_BYTES);
                 format!("{undone}: {}.", above_limit(bytes, limit, is_truncated))
             }
             None => format!("{undone}: too large, the limit is {}.", size(limit)),
