@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 /// Longest sleep before the clock is read again, because timers stand still in a suspend too.
-const SLEEP_LIMIT: Duration = Duration::from_millis(500);
+const MAX_SLEEP_TIME: Duration = Duration::from_millis(500);
 
 /// Returns a time that never goes back, and that includes suspends. On Unix, all processes of a
 /// machine share it.
@@ -38,7 +38,7 @@ fn system_uptime() -> Duration {
 /// Waits until [`uptime`] has reached `end`.
 pub(crate) async fn sleep_until(end: Duration) {
     while let Some(left) = end.checked_sub(uptime()) {
-        tokio::time::sleep(left.min(SLEEP_LIMIT)).await;
+        tokio::time::sleep(left.min(MAX_SLEEP_TIME)).await;
     }
 }
 

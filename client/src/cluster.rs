@@ -21,7 +21,7 @@ use crate::{Error, ErrorKind, ReadLevel, Result};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer times are cut to this, so that deadlines can be computed.
-pub(crate) const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+pub(crate) const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -162,7 +162,7 @@ pub struct Builder {
 impl Builder {
     /// Sets the time for one call with all its attempts; 10 s by default.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout.min(LONGEST);
+        self.timeout = timeout.min(MAX_DURATION);
         self
     }
 

@@ -23,9 +23,9 @@ use crate::tls::Verifier;
 use crate::{Error, ErrorCause, Result};
 
 /// Most connections that are kept.
-const KEPT: usize = 128;
+const MAX_IDLE_CONNECTIONS: usize = 128;
 /// Time after which a host's next IP address is tried too.
-const HEAD_START: Duration = Duration::from_millis(250);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 
 pub(crate) type Connection = SendRequest<Full<Bytes>>;
 
@@ -61,7 +61,7 @@ impl Connections {
     /// Keeps a connection. It becomes idle when its response has been read.
     pub(crate) fn keep(&self, address: &Address, connection: Connection) {
         let mut kept = self.kept.lock();
-        if kept.len() == KEPT {
+        if kept.len() == MAX_IDLE_CONNECTIONS {
             kept.remove(0);
         }
         kept.push((address.clone(), connection));
@@ -124,7 +124,7 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
     let (mut attempts, mut failure) = (FuturesUnordered::new(), None);
     loop {
         attempts.extend(untried.pop_front().map(TcpStream::connect));
-        match timeout(HEAD_START, attempts.next()).await {
+        match timeout(NEXT_ADDRESS_DELAY, attempts.next()).await {
             Ok(Some(Ok(stream))) => return Ok(stream),
             Ok(Some(Err(error))) => failure = failure.or(Some(error)),
             Ok(None) => return Err(failure.unwrap_or(io::ErrorKind::NotFound.into())),

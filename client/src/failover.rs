@@ -15,9 +15,9 @@ use crate::request::FailedAttempt;
 use crate::{Error, ErrorKind, Request, Response, Result};
 
 /// Shortest and longest pause after all addresses have failed.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 /// Most attempts of one request that are under way.
-const AT_ONCE: usize = 8;
+const MAX_OPEN_ATTEMPTS: usize = 8;
 
 /// The attempts of one request.
 pub(crate) struct Failover<'a> {
@@ -48,7 +48,7 @@ impl<'a> Failover<'a> {
             waiting: Vec::new(),
             useless: Vec::new(),
             next_at: now,
-            pause: PAUSES.0,
+            pause: RETRY_DELAYS.0,
             slowest: Duration::ZERO,
             is_unsure: false,
             error: None,
@@ -125,7 +125,11 @@ impl<'a> Failover<'a> {
 
     fn may_start(&self) -> bool {
         let request = self.request;
-        let most = if request.is_repeatable { AT_ONCE } else { 1 };
+        let most = if request.is_repeatable {
+            MAX_OPEN_ATTEMPTS
+        } else {
+            1
+        };
         // A write that the deadline cuts off has an unknown outcome. A refusal is a better result.
         let needed = match request.is_read() || self.is_unsure {
             true => Duration::ZERO,
@@ -252,7 +256,7 @@ impl<'a> Failover<'a> {
         self.next_at = Instant::now();
         if self.round.is_empty() {
             self.next_at += self.pause;
-            self.pause = (self.pause * 2).min(PAUSES.1);
+            self.pause = (self.pause * 2).min(RETRY_DELAYS.1);
         }
         is_of_request || (self.is_unsure && !self.request.is_repeatable)
     }

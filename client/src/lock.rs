@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::cluster::LONGEST;
+use crate::cluster::MAX_DURATION;
 use crate::held::{Held, Session};
 use crate::nested_locks::parse_guard;
 use crate::outage::OutageReports;
@@ -20,7 +20,7 @@ use crate::{Availability, Conclave, Error, ErrorKind, Request, Response, Result,
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 /// Longest time that the first request in the queue waits, and that later ones do.
-const POLLS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+const POLL_WAITS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
 
 /// The state of a client that waits for a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Conclave {
             owner: None,
             limit: 1,
             ttl: DEFAULT_TTL,
-            wait: LONGEST,
+            wait: MAX_DURATION,
             on_queued: Box::new(|_| ()),
             waits_for_cluster: false,
             outages: OutageReports::default(),
@@ -107,7 +107,7 @@ impl Acquire {
 
     /// Gives up after this time, with the error `lock_held`. Zero only tries. The default has no limit.
     pub fn wait(mut self, wait: Duration) -> Self {
-        self.wait = wait.min(LONGEST);
+        self.wait = wait.min(MAX_DURATION);
         self
     }
 
@@ -190,7 +190,7 @@ impl Acquire {
         let left = || end.saturating_duration_since(Instant::now());
         // The first request returns at once, because only its response has the session.
         let first = self.wait.min(Duration::from_millis(1));
-        let (mut wait, mut poll, mut has_failed) = (first, POLLS.0, false);
+        let (mut wait, mut poll, mut has_failed) = (first, POLL_WAITS.0, false);
         let (mut has_queued, mut outer) = (false, self.outer_tokens());
         loop {
             let has_waited = wait > first;
@@ -201,7 +201,7 @@ impl Acquire {
             };
             let mut request = self.request(session.id.as_ref(), queue_time);
             if has_failed {
-                request.timeout = request.timeout.min(left() + POLLS.0);
+                request.timeout = request.timeout.min(left() + POLL_WAITS.0);
             }
             let unanswered = match session.id {
                 None => Some(first_request.lock().await),
@@ -226,7 +226,7 @@ impl Acquire {
                 Some(lock) => {
                     (self.waits_for_cluster, has_queued) = (true, true);
                     if has_waited && !left().is_zero() {
-                        poll = POLLS.1;
+                        poll = POLL_WAITS.1;
                         let (holder, position) = (lock.holder.map(|it| it.owner), lock.position);
                         (self.on_queued)(&Queued { holder, position });
                     }

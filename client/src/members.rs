@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::address::Address;
-use crate::cluster::LONGEST;
+use crate::cluster::MAX_DURATION;
 use crate::{Conclave, Response, Result};
 
 /// Time between two searches for members, and for which an answer shows that a node is there.
@@ -160,7 +160,7 @@ impl Conclave {
         let mut progress = self.shared.search.subscribe();
         drop(progress.wait_for(|it| it.majority_at.is_some()).await);
         let majority_at = progress.borrow().majority_at.unwrap_or_else(Instant::now);
-        let until = majority_at + minority_wait.min(LONGEST);
+        let until = majority_at + minority_wait.min(MAX_DURATION);
         drop(timeout_at(until, progress.wait_for(|it| it.is_done)).await);
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 /// Time without a response after which the cluster is away. An election or a failover is shorter.
-const AWAY_AFTER: Duration = Duration::from_secs(3);
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A change in whether the cluster serves this client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl OutageReports {
     /// Awaits a call, and reports an outage if it takes much longer than `expected`.
     pub(crate) async fn during<T>(&self, expected: Duration, call: impl Future<Output = T>) -> T {
         let mut call = pin!(call);
-        if let Ok(result) = tokio::time::timeout(expected + AWAY_AFTER, &mut call).await {
+        if let Ok(result) = tokio::time::timeout(expected + OUTAGE_TIMEOUT, &mut call).await {
             return result;
         }
         self.report(Availability::Away);

@@ -12,7 +12,7 @@ use crate::address::Address;
 use crate::{Conclave, Error};
 
 /// Time after which the next address is asked for its status too.
-const HEAD_START: Duration = Duration::from_millis(150);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);
 
 /// The outcome of asking one address for its status.
 pub(crate) struct StatusProbe {
@@ -36,7 +36,7 @@ impl Conclave {
         deadline: Instant,
     ) -> Option<Address> {
         let began = Instant::now();
-        sleep(HEAD_START).await;
+        sleep(NEXT_ADDRESS_DELAY).await;
         // The requests of a busy client share the outcome of one race.
         let _turn = self.shared.race.lock().await;
         let found = self.shared.members.lock().first_answered(&others, began);
@@ -103,7 +103,7 @@ impl Conclave {
         favourite: &Address,
         deadline: Instant,
     ) -> Option<StatusProbe> {
-        sleep(HEAD_START * turn).await;
+        sleep(NEXT_ADDRESS_DELAY * turn).await;
         if self.has_answered(favourite) {
             return None;
         }

@@ -12,13 +12,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, timeout_at};
 
 use crate::address::Address;
-use crate::cluster::{LONGEST, header_value};
+use crate::cluster::{MAX_DURATION, header_value};
 use crate::failover::Failover;
 use crate::token::TokenName;
 use crate::{Conclave, Error, ErrorKind, ReadLevel, Response, Result};
 
 /// Time after which the next node gets the request too. A node ends every read within 2.1 s.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const NEXT_NODE_DELAY: Duration = Duration::from_millis(2_500);
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
@@ -69,7 +69,7 @@ impl Conclave {
             is_repeatable: method == "GET",
             token_name: None,
             is_download: false,
-            patience: PATIENCE,
+            patience: NEXT_NODE_DELAY,
             poll_time: Duration::ZERO,
             timeout: self.shared.timeout,
         }
@@ -100,7 +100,7 @@ impl Request {
 
     /// Sets the time for this request with all its attempts.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout.min(LONGEST);
+        self.timeout = timeout.min(MAX_DURATION);
         self
     }
 
@@ -152,7 +152,7 @@ impl Request {
 
     /// Returns the longest wait for each part of the response's body.
     pub(crate) fn body_silence(&self) -> Duration {
-        PATIENCE.min(self.timeout / 2)
+        NEXT_NODE_DELAY.min(self.timeout / 2)
     }
 
     /// Sends the request to one address, and waits for the response's headers.

@@ -16,7 +16,7 @@ use crate::{Error, Result};
 /// Largest body that is read whole. A page has 8 MiB of values, and JSON needs up to six bytes for one.
 pub(crate) const WHOLE_BYTES: usize = 128 << 20;
 /// Longest wait for the next part of a download.
-const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
+const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The response to a [`Request`](crate::Request).
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl Response {
     ///
     /// The connection breaks, or is silent for 30 s.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>> {
-        self.chunk_within(DOWNLOAD_SILENCE).await
+        self.chunk_within(DOWNLOAD_IDLE_TIMEOUT).await
     }
 
     pub(crate) async fn chunk_within(&mut self, limit: Duration) -> Result<Option<Bytes>> {

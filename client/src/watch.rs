@@ -24,11 +24,11 @@ use crate::outage::OutageReports;
 use crate::{Availability, Conclave, Error, ErrorCause, Listing, Record, Response, Result};
 
 /// Time without any event after which a node is left. It sends a heartbeat every 2 s.
-const SILENCE: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of heartbeats without a leader after which a node is left. An election is shorter.
-const HEARTBEATS_CUT_OFF: u32 = 2;
+const MAX_LEADERLESS_HEARTBEATS: u32 = 2;
 /// Pause before a stream is opened again.
-const PAUSE: Duration = Duration::from_millis(100);
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 /// Most listings in a row whose revision leaves the history before they end.
 const MAX_LISTINGS: usize = 3;
 
@@ -271,7 +271,7 @@ impl Watcher {
                 match Box::pin(self.connect()).await {
                     Err(error) if error.is_retryable() && self.waits_for_cluster => {
                         self.outages.report(Availability::Away);
-                        tokio::time::sleep(PAUSE).await;
+                        tokio::time::sleep(RECONNECT_DELAY).await;
                     }
                     connected => *node = connected?,
                 }
@@ -285,14 +285,18 @@ impl Watcher {
             shared.members.lock().leave(&open.response.from);
             shared.connections.forget(&open.response.from);
             *node = None;
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
 
     /// Opens a stream. If the state is needed first, reads that instead and returns `None`.
     async fn connect(&mut self) -> Result<Option<NodeStream>> {
         let node = self.outages.during(Duration::ZERO, self.open()).await?;
-        let status = match self.cluster.status_of(&node.response.from, SILENCE).await {
+        let status = match self
+            .cluster
+            .status_of(&node.response.from, IDLE_TIMEOUT)
+            .await
+        {
             // A proxy may pass on the stream's route alone.
             Err(error) if error.known_cause() == Some(ErrorCause::NotANode) => Ok(None),
             response => response.map(|it| it.json::<NodeStatus>().ok()),
@@ -400,7 +404,7 @@ impl Watcher {
         let ended = || Error::unavailable("the stream of changes has ended");
         let chunk = node
             .response
-            .chunk_within(SILENCE)
+            .chunk_within(IDLE_TIMEOUT)
             .await?
             .ok_or_else(ended)?;
         let too_long = |TooLong| Error::unavailable("an event is larger than 32 MiB");
@@ -477,7 +481,7 @@ impl NodeStream {
         } else {
             0
         };
-        match self.heartbeats_cut_off >= HEARTBEATS_CUT_OFF {
+        match self.heartbeats_cut_off >= MAX_LEADERLESS_HEARTBEATS {
             true => Err(Error::unavailable(format!(
                 "{} has no leader, or is behind",
                 self.response.from

@@ -12,7 +12,7 @@ use crate::request::escape;
 use crate::{Conclave, Error, ErrorKind, Request, Response, Result};
 
 /// A write keeps one of this many parts of its time for settling an unknown outcome.
-const SETTLING_PARTS: u32 = 5;
+const SETTLING_TIME_DIVISOR: u32 = 5;
 
 /// A write that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -211,7 +211,7 @@ impl Request {
         request.is_repeatable = true;
         let left = || deadline.saturating_duration_since(Instant::now());
         let is_unknown = |error: &Error| error.kind == ErrorKind::OutcomeUnknown;
-        let settling_time = request.timeout / SETTLING_PARTS;
+        let settling_time = request.timeout / SETTLING_TIME_DIVISOR;
         let mut error = loop {
             let name = request.cluster.shared.token_name();
             request.token_name = Some(name.clone());

@@ -1,7 +1,7 @@
 //! Incremental parser for server-sent events (WHATWG HTML §9.2.6).
 
 /// Longest line, bytes. An event has two values of 1.5 MiB, and JSON needs up to six bytes for one.
-pub const LINE_LIMIT: usize = 32 << 20;
+pub const MAX_LINE_BYTES: usize = 32 << 20;
 
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -13,7 +13,7 @@ pub struct SseMessage {
     pub id: Option<String>,
 }
 
-/// A line exceeds [`LINE_LIMIT`], which a Conclave node never sends.
+/// A line exceeds [`MAX_LINE_BYTES`], which a Conclave node never sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TooLong;
 
@@ -45,7 +45,7 @@ impl SseParser {
             }
             let end = rest.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
             let text = &rest[..end.unwrap_or(rest.len())];
-            if self.line.len() + text.len() > LINE_LIMIT {
+            if self.line.len() + text.len() > MAX_LINE_BYTES {
                 return Err(TooLong);
             }
             self.line.extend_from_slice(text);
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn a_line_without_end_is_refused() {
         let mut parser = SseParser::default();
-        let piece = vec![b'x'; LINE_LIMIT / 2];
+        let piece = vec![b'x'; MAX_LINE_BYTES / 2];
         assert_eq!(parser.push(&piece), Ok(Vec::new()));
         assert_eq!(parser.push(&piece), Ok(Vec::new()));
         assert_eq!(parser.push(&piece), Err(TooLong));

@@ -32,7 +32,7 @@ pub const HOW_TO_REJOIN: &str = "Run conclave reset on its data directory, which
                                  `multi`, and start it with -join. If another machine now has its \
                                  name, reset it with a new --id.";
 /// Share of the memory capacity from which the verdict warns, in percent.
-const MEMORY_WARNING: u64 = 90;
+const MEMORY_WARNING_PERCENT: u64 = 90;
 
 /// How serious a verdict is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -410,7 +410,7 @@ impl<'a> MemberViews<'a> {
         }
         let memory = &self.leader().unwrap_or(self.status).memory;
         let used = (memory.used_bytes * 100).checked_div(memory.capacity_bytes.unwrap_or(0));
-        if let Some(used @ MEMORY_WARNING..) = used {
+        if let Some(used @ MEMORY_WARNING_PERCENT..) = used {
             let problem = format!("Keys take {used}% of the memory that they may use.");
             verdict.warn(
                 "Low memory",

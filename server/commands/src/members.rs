@@ -18,7 +18,7 @@ use super::{CommandResult, NO};
 use crate::tool::{Status, ToolError};
 
 /// Pause between two probes of `ready --wait`.
-const PROBE_PAUSE: Duration = Duration::from_millis(100);
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
     let applied = |member: &MemberStatus| Some(member.status.as_ref()?.applied_index);
@@ -164,7 +164,7 @@ pub(crate) async fn ready(flags: ReadyFlags) -> CommandResult {
             Err(error) if clock::since(began) >= flags.wait => {
                 return Err(ToolError::new(Status::No, format!("not ready: {error}")));
             }
-            Err(_) => tokio::time::sleep(PROBE_PAUSE).await,
+            Err(_) => tokio::time::sleep(PROBE_INTERVAL).await,
         }
     }
 }

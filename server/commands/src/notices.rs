@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::say;
 
 /// Time after which a terminal is told why a command is slow.
-const NOTICE_AFTER: Duration = Duration::from_secs(1);
+const NOTICE_DELAY: Duration = Duration::from_secs(1);
 /// Age from which a failed attempt no longer explains an outage.
 const REASON_MAX_AGE: Duration = Duration::from_secs(10);
 
@@ -49,13 +49,13 @@ impl Notices {
             // A second refusal at one address means that all others have been tried.
             let is_round_over = error.known_cause() == Some(ErrorCause::NothingListens)
                 && (!attempts.refused.insert(error.to_string())
-                    || conclave_base::platform::REFUSAL_DELAY > NOTICE_AFTER);
+                    || conclave_base::platform::REFUSAL_DELAY > NOTICE_DELAY);
             let notice = if is_round_over && attempts.refused.len() >= given.len() {
                 let given = Vec::from_iter(given.iter().cloned()).join(", ");
                 format!(
                     "nothing listens at {given}; still trying. Name a node with --addr, or start a cluster with `conclave demo`"
                 )
-            } else if uptime() - began >= NOTICE_AFTER {
+            } else if uptime() - began >= NOTICE_DELAY {
                 format!("still trying: {error}")
             } else {
                 return;

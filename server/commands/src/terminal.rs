@@ -116,6 +116,6 @@ pub fn make_output_private() {
         && files::is_on_disk(&output).unwrap_or(false)
     {
         // Best effort: the file may be another user's.
-        drop(files::set_file_mode(&output, files::PRIVATE));
+        drop(files::set_file_mode(&output, files::PRIVATE_FILE_MODE));
     }
 }

@@ -38,7 +38,8 @@ Exit codes: 0 done, 64 invalid command line, 65 invalid state file, 77 refused, 
 with --stop or --first that of COMMAND.";
 
 /// A burst ends after this time without a change, or at the latest after the second time.
-pub(crate) const BURST: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+pub(crate) const BURST_TIMEOUTS: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_secs(1));
 /// Size of the waiting changes from which no more are read. The node keeps them meanwhile.
 const BATCH_BYTES: usize = 64 << 20;
 /// Limits of the pause before a failed command or check runs again.
@@ -188,8 +189,11 @@ impl BatchReader {
             self.read().await?;
         }
         let began = clock::now();
-        while !self.batch.lines.is_empty() && self.has_room() && clock::since(began) < BURST.1 {
-            match timeout(BURST.0, self.read()).await {
+        while !self.batch.lines.is_empty()
+            && self.has_room()
+            && clock::since(began) < BURST_TIMEOUTS.1
+        {
+            match timeout(BURST_TIMEOUTS.0, self.read()).await {
                 Ok(read) => read?,
                 Err(_elapsed) => break,
             }

@@ -37,7 +37,7 @@ impl WorkFolder {
         }
         let folder =
             std::path::absolute(parent.join(format!("{prefix}{:08x}", rand::random::<u32>())))?;
-        files::create_folder(&folder, files::PRIVATE_FOLDER).map_err(|error| error.kind())?;
+        files::create_folder(&folder, files::PRIVATE_FOLDER_MODE).map_err(|error| error.kind())?;
         Ok(Self {
             lock: Some(lock(&folder).inspect_err(|_| drop(files::remove(&folder)))?),
             folder,

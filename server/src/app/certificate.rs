@@ -11,7 +11,7 @@ use conclave_security::security::{CustomCertificate, NodeSecurity};
 use crate::config::Config;
 
 /// Interval between reads of the files.
-const RELOAD: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 struct CertificateWatch {
     files: (PathBuf, PathBuf),
@@ -37,7 +37,7 @@ pub(super) async fn watch(config: &Config, metrics: &Metrics) -> Option<Task> {
     watch.reload().await;
     Some(runtime::spawn(async move {
         loop {
-            runtime::sleep(RELOAD).await;
+            runtime::sleep(RELOAD_INTERVAL).await;
             watch.reload().await;
         }
     }))

@@ -15,7 +15,7 @@ use crate::identity::bootstrap::PeerFlags;
 use crate::identity::parts::peer_flags;
 
 /// Maximum number of directories to name.
-const SHOWN: usize = 5;
+const MAX_SHOWN_DIRS: usize = 5;
 
 /// Checks a data directory before it is created.
 ///
@@ -28,7 +28,10 @@ pub(super) fn refuse(config: &Config, path: &Path) -> anyhow::Result<()> {
     }
     let earlier = used_beside(path);
     let earlier = earlier.iter().filter(|it| may_be_own(config, it));
-    let choices: Vec<_> = earlier.take(SHOWN).map(|it| flags_for(it)).collect();
+    let choices: Vec<_> = earlier
+        .take(MAX_SHOWN_DIRS)
+        .map(|it| flags_for(it))
+        .collect();
     anyhow::ensure!(
         choices.is_empty(),
         "this node would start empty in `{}`, beside the data of a stopped node. The default data \

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_api::serving::{Edge, Threads};
-use conclave_core::raft::timeouts::STOP_ETCD_CLIENTS;
+use conclave_core::raft::timeouts::STOP_ETCD_WAIT;
 use futures::FutureExt as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -46,13 +46,11 @@ impl EtcdPort {
     /// refuses writes, because etcd's clients do not repeat a write.
     pub(super) async fn close(&self) {
         self.stop.cancel();
-        if tokio::time::timeout(STOP_ETCD_CLIENTS, self.listeners.wait())
+        if tokio::time::timeout(STOP_ETCD_WAIT, self.listeners.wait())
             .await
             .is_err()
         {
-            tracing::debug!(
-                "some clients of the etcd API did not leave within {STOP_ETCD_CLIENTS:?}"
-            );
+            tracing::debug!("some clients of the etcd API did not leave within {STOP_ETCD_WAIT:?}");
         }
     }
 }

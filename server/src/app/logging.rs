@@ -40,10 +40,10 @@ const OTHER_CRATES: [&str; 5] = [
     "conclave_security",
 ];
 /// Lines buffered for a slow reader before further ones are dropped.
-const WAITING: usize = 16_384;
+const MAX_QUEUED_LINES: usize = 16_384;
 
 /// Lines that could not be written to standard error.
-static REFUSED: AtomicU64 = AtomicU64::new(0);
+static UNWRITTEN_LINES: AtomicU64 = AtomicU64::new(0);
 /// Lines dropped because the buffer was full.
 static CROWDED: OnceLock<ErrorCounter> = OnceLock::new();
 static IS_JOURNAL: LazyLock<bool> = LazyLock::new(is_journal);
@@ -64,7 +64,7 @@ pub(crate) fn start(filter: &str, format: LogFormat) -> Result<Logging, String> 
     let filter = EnvFilter::try_new(format!("{QUIET},{}", for_all_crates(&directives)))
         .map_err(|error| format!("-log: `{filter}` is not a valid filter: {error}"))?;
     let (lines, writer) = NonBlockingBuilder::default()
-        .buffered_lines_limit(WAITING)
+        .buffered_lines_limit(MAX_QUEUED_LINES)
         .thread_name("log")
         .finish(StandardError);
     CROWDED.get_or_init(|| lines.error_counter());
@@ -207,7 +207,7 @@ impl Write for LevelWriter {
 /// Returns how many lines of the log are lost.
 pub(crate) fn lost_lines() -> u64 {
     let crowded = CROWDED.get().map_or(0, ErrorCounter::dropped_lines);
-    crowded as u64 + REFUSED.load(Ordering::Relaxed)
+    crowded as u64 + UNWRITTEN_LINES.load(Ordering::Relaxed)
 }
 
 /// A writer to standard error that counts failed writes instead of returning errors.
@@ -217,7 +217,7 @@ impl Write for StandardError {
     /// Expects one whole line per call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if io::stderr().write_all(line).is_err() {
-            REFUSED.fetch_add(1, Ordering::Relaxed);
+            UNWRITTEN_LINES.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
     }

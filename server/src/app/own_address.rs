@@ -5,7 +5,7 @@ use std::time::Duration;
 use conclave_base::runtime::clock;
 use conclave_core::storage::DataDirectory;
 
-use super::listen::{NETWORK_WITHIN, PAUSE};
+use super::listen::{NETWORK_WAIT, RETRY_INTERVAL};
 use crate::config::{AddressOrigin, Config};
 
 /// The wait of a node that can also run on `localhost`. A new interface needs up to 1 s to count as connected.
@@ -39,7 +39,7 @@ pub(super) async fn settle(
             AddressOrigin::Undecided(undecided) => undecided,
         };
         let limit = if undecided.is_required {
-            NETWORK_WITHIN
+            NETWORK_WAIT
         } else {
             SHORT_WAIT
         };
@@ -51,6 +51,6 @@ pub(super) async fn settle(
         if !std::mem::replace(&mut has_warned, true) {
             tracing::warn!("this machine has no network address; waiting up to {limit:?} for one");
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

@@ -22,13 +22,13 @@ use crate::identity::bootstrap::StartPlan;
 /// The environment variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
 /// Interval between status checks.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between checks whether the data has been read.
-const READY_POLL: Duration = Duration::from_millis(20);
-/// A starting node asks systemd for this much more time, once per [`POLL`].
-const EXTENSION: Duration = Duration::from_secs(90);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A starting node asks systemd for this much more time, once per [`POLL_INTERVAL`].
+const TIMEOUT_EXTENSION: Duration = Duration::from_secs(90);
 /// The extensions end after this time, so that a start on a hung disk fails.
-const LONGEST_START: Duration = Duration::from_secs(3_600);
+const MAX_START_TIME: Duration = Duration::from_secs(3_600);
 
 /// Notifies the service manager, if any, of readiness, status and shutdown, until it is dropped.
 pub(super) struct ServiceManager {
@@ -87,7 +87,7 @@ impl ServiceNotifier {
             self.report_start().await;
             loop {
                 self.report_status();
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         stop.run_until_cancelled(report).await;
@@ -95,10 +95,13 @@ impl ServiceNotifier {
     }
 
     async fn report_start(&mut self) {
-        let last_extension = clock::now() + LONGEST_START;
+        let last_extension = clock::now() + MAX_START_TIME;
         loop {
             if clock::now() < last_extension {
-                self.send(&format!("EXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros()));
+                self.send(&format!(
+                    "EXTEND_TIMEOUT_USEC={}",
+                    TIMEOUT_EXTENSION.as_micros()
+                ));
             }
             self.report_status();
             let ready = async {
@@ -106,10 +109,10 @@ impl ServiceNotifier {
                 while !(self.node.get().is_some_and(ListeningNode::is_ready)
                     && self.send("READY=1"))
                 {
-                    sleep(READY_POLL).await;
+                    sleep(READY_POLL_INTERVAL).await;
                 }
             };
-            if timeout(POLL, ready).await.is_ok() {
+            if timeout(POLL_INTERVAL, ready).await.is_ok() {
                 return;
             }
         }

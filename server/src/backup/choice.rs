@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::names::{BackupNames, ScheduledBackup};
 
 /// Backups that are offered of a node with a second writer. The two usually take turns.
-const OFFERED_OF_TWO_WRITERS: usize = 10;
+const MAX_TWO_WRITER_BACKUPS: usize = 10;
 
 /// A scheduled backup with its size. The order is that of time, and then of number.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ impl BackupChoice {
             let last = Vec::from_iter(backups.iter().filter(|it| Some(it.number) == highest));
             if marked.contains(names) {
                 doubts.push(BackupDoubt::SecondWriter(names.node().to_owned()));
-                offered.extend(backups.iter().take(OFFERED_OF_TWO_WRITERS));
+                offered.extend(backups.iter().take(MAX_TWO_WRITER_BACKUPS));
                 offered.extend(last);
             } else if last != [latest] {
                 doubts.push(BackupDoubt::Order(names.node().to_owned()));

@@ -17,7 +17,7 @@ use super::destination::{BackupCondition, BackupDestination, PROBE_BYTES, verify
 use super::worker::BackupProgress;
 
 /// With this first pause, the retries of a check end before `conclave doctor` stops waiting.
-const CHECK_PAUSE: Duration = Duration::from_millis(400);
+const CHECK_RETRY_DELAY: Duration = Duration::from_millis(400);
 
 pub(super) struct BackupObjects {
     prefix: BucketUrl,
@@ -169,7 +169,7 @@ impl Read for UploadedChunks<'_> {
 
 /// Checks that the credentials can list a prefix and upload to it. Creates no object.
 pub(crate) fn check_bucket(prefix: &BucketUrl) -> Result<(), BucketError> {
-    let bucket = Bucket::open(prefix, || {})?.with_first_pause(CHECK_PAUSE);
+    let bucket = Bucket::open(prefix, || {})?.with_first_pause(CHECK_RETRY_DELAY);
     bucket.list(prefix, |_, _| None::<()>)?;
     check_upload(&bucket, prefix)
 }

@@ -27,23 +27,23 @@ use super::worker::BackupWorker;
 use crate::config::{BackupOptions, BackupTarget, Config};
 
 /// Interval for checking whether a backup is due, and whether the destination hangs.
-const POLL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Pauses after a failure, unless the interval is shorter. The long one follows an attempt that
 /// encoded the state, which is expensive.
-const RETRY: Duration = Duration::from_secs(5);
-const RETRY_AFTER_SNAPSHOT: Duration = Duration::from_secs(600);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const LONG_RETRY_DELAY: Duration = Duration::from_secs(600);
 /// Time after a start in which a missing quorum is not a failure, unless the interval is shorter.
-const STARTUP: Duration = Duration::from_secs(30);
+const STARTUP_GRACE_TIME: Duration = Duration::from_secs(30);
 /// Time without progress after which the destination is reported as hung.
-const STALL: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A backup is overdue after two intervals and this time.
 const OVERDUE_MARGIN: Duration = Duration::from_secs(60);
 /// Interval between warnings about a lasting failure.
-const WARN_AGAIN: Duration = Duration::from_secs(600);
+const WARN_INTERVAL: Duration = Duration::from_secs(600);
 /// Longest random delay of a backup while a second writer is recorded.
-const MAX_SPREAD: Duration = Duration::from_secs(60);
+const MAX_RANDOM_DELAY: Duration = Duration::from_secs(60);
 /// Chunks that may wait for the destination.
-const QUEUED_CHUNKS: usize = 2;
+const MAX_QUEUED_CHUNKS: usize = 2;
 
 /// The settings and the thread, which stay when the node gets a new identity.
 #[derive(Debug)]
@@ -141,7 +141,7 @@ impl From<String> for BackupFailure {
     fn from(reason: String) -> Self {
         Self {
             reason,
-            pause: RETRY,
+            pause: RETRY_DELAY,
         }
     }
 }
@@ -158,7 +158,7 @@ struct BackupSchedule {
 impl BackupSchedule {
     async fn run(&self, node: &Node, multi: &Multi) {
         loop {
-            let mut pause = POLL;
+            let mut pause = POLL_INTERVAL;
             if self.is_due()
                 && let Err(failure) = self.attempt(node, multi).await
             {
@@ -214,11 +214,13 @@ impl BackupSchedule {
         }
         // A clone has the same schedule, and two backups of the same second would get one name.
         if self.archive.describe_second_writer().is_some() {
-            let longest = (self.options.every / 4).min(MAX_SPREAD);
+            let longest = (self.options.every / 4).min(MAX_RANDOM_DELAY);
             runtime::sleep(longest.mul_f64(rand::random())).await;
         }
         match self.noting_wait(source::check_current(node).await) {
-            Err(_) if clock::since(self.started) < STARTUP.min(self.options.every) => return Ok(()),
+            Err(_) if clock::since(self.started) < STARTUP_GRACE_TIME.min(self.options.every) => {
+                return Ok(());
+            }
             checked => checked?,
         }
         let bytes = node.status().bytes;
@@ -252,7 +254,7 @@ impl BackupSchedule {
         let multi = self.noting_wait(source::current_multi(node, multi).await)?;
         let expensive = |reason| BackupFailure {
             reason,
-            pause: RETRY_AFTER_SNAPSHOT,
+            pause: LONG_RETRY_DELAY,
         };
         let snapshot = node.backup(ReadLevel::Consistent).await.map_err(|error| {
             let reason = format!("cannot take a snapshot: {error}");
@@ -262,7 +264,7 @@ impl BackupSchedule {
             }
         })?;
         let bytes = snapshot.value.bytes() + multi.footprint();
-        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+        let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let (sent, stored) = tokio::join!(
             source::send(multi, snapshot.value, sender, &self.worker),
             self.in_archive(move |it| it.save(chunks, bytes, wall_ms)),
@@ -276,7 +278,11 @@ impl BackupSchedule {
     }
 
     fn error(&self) -> Option<String> {
-        if let Some(time) = self.worker.stalled_for().filter(|time| *time >= STALL) {
+        if let Some(time) = self
+            .worker
+            .stalled_for()
+            .filter(|time| *time >= STALL_TIMEOUT)
+        {
             return Some(self.options.target.describe_hang(time));
         }
         let failure = self.results.lock().error.clone();
@@ -286,10 +292,10 @@ impl BackupSchedule {
     async fn log_errors(&self) {
         let mut warned = None;
         loop {
-            runtime::sleep(POLL).await;
+            runtime::sleep(POLL_INTERVAL).await;
             match self.error() {
                 None => warned = None,
-                Some(error) if warned.is_none_or(|at| clock::since(at) >= WARN_AGAIN) => {
+                Some(error) if warned.is_none_or(|at| clock::since(at) >= WARN_INTERVAL) => {
                     tracing::warn!("scheduled backups are failing: {error}");
                     warned = Some(clock::now());
                 }

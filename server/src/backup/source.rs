@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use super::worker::BackupWorker;
 
 /// Longest wait for the multi-master changes that other members have reported.
-const CATCH_UP: Duration = Duration::from_secs(10);
+const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
 /// Longest wait for a destination that makes no progress. Until then, the backup keeps old values in
 /// memory.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ pub(super) async fn check_current(node: &Node) -> Result<(), String> {
 pub(crate) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiState, String> {
     let voters = node.status().members.iter().filter(|it| it.voter).count();
     let others = majority::size(voters) - 1;
-    runtime::timeout(CATCH_UP, multi.caught_up(others))
+    runtime::timeout(CATCH_UP_WAIT, multi.caught_up(others))
         .await
         .map_err(|_elapsed| "the node's multi-master keys are not up to date; check its connections to the other members")?
         .map_err(|error| format!("cannot read the multi-master keys: {error}"))

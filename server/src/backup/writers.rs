@@ -20,7 +20,7 @@ pub(super) const MARK_TEXT: &str = "Two nodes have written backups with the same
 /// Two writers with one interval may swap their order, so one of them writes twice in a row.
 const MIN_QUIET_BACKUPS: u16 = 2;
 /// Backups that are remembered although they are not listed. They may return, as a volume does.
-const MAX_UNLISTED: usize = 20_000;
+const MAX_UNLISTED_BACKUPS: usize = 20_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BackupWriter {
@@ -86,7 +86,7 @@ impl BackupWriters {
                     .or_insert(BackupWriter::Earlier);
             }
         }
-        if self.by_stamp.len() > files.len() + MAX_UNLISTED {
+        if self.by_stamp.len() > files.len() + MAX_UNLISTED_BACKUPS {
             self.by_stamp
                 .retain(|stamp, _| files.binary_search_by_key(stamp, |it| it.stamp).is_ok());
         }

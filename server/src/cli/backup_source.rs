@@ -36,10 +36,10 @@ pub(super) enum BackupOrigin<'a> {
 }
 
 /// Timeout for the response headers. It is long because the node first measures its whole state.
-const BUILD: Duration = Duration::from_secs(90);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between progress messages.
-pub(super) const PROGRESS: Duration = Duration::from_secs(2);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The source of a backup.
 pub(super) enum BackupReader<'a> {
@@ -206,7 +206,7 @@ fn unavailable(reason: &str) -> ToolError {
 
 fn client_of(options: &BackupFlags, addresses: &str) -> Result<Conclave, ToolError> {
     let builder = options.credentials.builder(addresses)?;
-    Ok(builder.direct().timeout(BUILD).build()?)
+    Ok(builder.direct().timeout(RESPONSE_TIMEOUT).build()?)
 }
 
 async fn status_of(client: &Conclave) -> Option<NodeStatus> {
@@ -309,7 +309,7 @@ impl Read for Download<'_> {
             };
             self.bytes += piece.len() as u64;
             self.piece = piece;
-            if clock::since(self.reported_at) > PROGRESS {
+            if clock::since(self.reported_at) > PROGRESS_INTERVAL {
                 self.reported_at = clock::now();
                 (self.source.say)(&self.progress());
             }

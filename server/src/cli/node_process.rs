@@ -9,7 +9,7 @@ use std::thread;
 use anyhow::Context as _;
 use conclave_api::serving::Threads;
 use conclave_base::platform::signals;
-use conclave_core::raft::timeouts::STOP;
+use conclave_core::raft::timeouts::STOP_TIMEOUT;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -34,13 +34,13 @@ pub(super) fn run(config: Config) -> anyhow::Result<()> {
         thread.spawn(move || drop(sender.send(run_node(config, node_stop))))?;
         let deadline = async {
             stop.cancelled().await;
-            tokio::time::sleep(STOP).await;
+            tokio::time::sleep(STOP_TIMEOUT).await;
         };
         tokio::select! {
             result = result => result.context("the node has panicked")?,
             () = deadline => {
                 tracing::error!(
-                    "the node did not stop cleanly within {STOP:?}. No acknowledged write is lost; check its disk"
+                    "the node did not stop cleanly within {STOP_TIMEOUT:?}. No acknowledged write is lost; check its disk"
                 );
                 Ok(())
             }

@@ -13,7 +13,7 @@ use conclave_commands::tool::{Status, ToolError};
 use conclave_security::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
 
 use super::backup::multi_file;
-use super::backup_source::PROGRESS;
+use super::backup_source::PROGRESS_INTERVAL;
 use crate::backup::{BackupChoice, BackupDoubt, ListedBackup, MARK_SUFFIX, ScheduledBackup};
 
 /// An open backup.
@@ -184,7 +184,7 @@ impl Read for RestoreReader {
             Self::Object(object) => object,
         };
         let length = object.download.read(buffer)?;
-        if clock::since(object.reported_at) > PROGRESS {
+        if clock::since(object.reported_at) > PROGRESS_INTERVAL {
             object.reported_at = clock::now();
             let (received, bytes) = (object.download.received_bytes, object.download.bytes);
             (object.say)(&format!("{received} of {bytes} bytes"));

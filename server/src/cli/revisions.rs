@@ -19,7 +19,7 @@ use super::new_node::NewNode;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be
 /// above that of every later restore.
-const AHEAD_MS: u64 = 20 * 365 * DAY_MS;
+const MAX_AHEAD_MS: u64 = 20 * 365 * DAY_MS;
 /// The report mentions numbers that are this far ahead of the clock.
 const NOTABLE_LEAD_MS: u64 = 10_000;
 /// Least distance to the revision of a backup of etcd, which may have been written to afterwards.
@@ -79,7 +79,8 @@ fn at(now_ms: u64, written_ms: u64, last_used: u64) -> Result<u64, String> {
             "which is before an earlier restore of this data or its first lock, and the last write \
              was at {written}"
         ))
-    } else if now_ms.saturating_sub(written_ms.max(EPOCH_MS)) > AHEAD_MS || revision >= 1 << 52 {
+    } else if now_ms.saturating_sub(written_ms.max(EPOCH_MS)) > MAX_AHEAD_MS || revision >= 1 << 52
+    {
         Err(format!("and the last write was at {written}"))
     } else if is_after_write {
         let lead = last_used.saturating_sub(number_at(written_ms));
@@ -120,7 +121,12 @@ mod tests {
             (0, now, 7, "before 2026"),
             (now, now + 2 * DAY_MS, 7, "last write was at 2026-04-13"),
             (now, now, 8_640_000_000_000, "earlier restore"),
-            (now + AHEAD_MS + 1, now, 7, "last write was at 2026-04-11"),
+            (
+                now + MAX_AHEAD_MS + 1,
+                now,
+                7,
+                "last write was at 2026-04-11",
+            ),
             (u64::MAX, u64::MAX, 7, "last write was at 9999"),
         ] {
             let error = at(now, written, last).unwrap_err();

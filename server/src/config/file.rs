@@ -11,7 +11,7 @@ use toml::de::{DeTable, DeValue};
 use super::{BackupRetention, yzma};
 
 /// Maximum edit distance for suggesting a key.
-const NEAR: usize = 2;
+const MAX_EDIT_DISTANCE: usize = 2;
 /// Maximum size of a configuration file.
 const FILE_BYTES: u64 = 1 << 20;
 
@@ -177,7 +177,7 @@ fn unknown(name: &str, flags: &[&Arg]) -> String {
     let names = flags.iter().filter_map(|flag| flag.get_long());
     let near = names
         .map(|known| (distance(name, known), known))
-        .filter(|(distance, known)| *distance <= NEAR && *distance < known.len())
+        .filter(|(distance, known)| *distance <= MAX_EDIT_DISTANCE && *distance < known.len())
         .min();
     match near {
         Some((_, known)) => format!("unknown key `{name}`: did you mean `{known}`?"),

@@ -25,7 +25,7 @@ pub(super) fn memory_limit(text: &str) -> Result<u64, &'static str> {
 
 pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {
     let value = units::duration_flag(text)?;
-    let allowed = RaftOptions::ROUND_TRIP..=RaftOptions::LONGEST_ROUND_TRIP;
+    let allowed = RaftOptions::ROUND_TRIP..=RaftOptions::MAX_ROUND_TRIP;
     allowed
         .contains(&value)
         .then_some(value)

@@ -18,12 +18,12 @@ use tokio::sync::watch;
 
 const SERVICE: &str = "_conclave._tcp.local.";
 /// Maximum number of adverts tracked; further ones are ignored.
-const ADVERTS: usize = 256;
+const MAX_ADVERTS: usize = 256;
 /// Initial and maximum delay before restarting a search that the library has ended.
-const SEARCH_AGAIN: Duration = Duration::from_secs(5);
-const SEARCH_AGAIN_MOST: Duration = Duration::from_secs(3_600);
+const MIN_SEARCH_DELAY: Duration = Duration::from_secs(5);
+const MAX_SEARCH_DELAY: Duration = Duration::from_secs(3_600);
 /// Timeout for sending the mDNS goodbye packet.
-const GOODBYE: Duration = Duration::from_millis(500);
+const GOODBYE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The data that a node advertises.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -160,10 +160,10 @@ impl Discovery {
             .daemon
             .unregister(&format!("{}.{SERVICE}", self.instance))
         {
-            drop(tokio::time::timeout(GOODBYE, unregistered.recv_async()).await);
+            drop(tokio::time::timeout(GOODBYE_TIMEOUT, unregistered.recv_async()).await);
         }
         if let Ok(ended) = self.daemon.shutdown() {
-            drop(tokio::time::timeout(GOODBYE, ended.recv_async()).await);
+            drop(tokio::time::timeout(GOODBYE_TIMEOUT, ended.recv_async()).await);
         }
     }
 }
@@ -194,7 +194,7 @@ async fn follow(
     own: &(String, String),
     found: &Mutex<BTreeMap<String, Advert>>,
 ) {
-    let mut pause = SEARCH_AGAIN;
+    let mut pause = MIN_SEARCH_DELAY;
     loop {
         match daemon.browse(SERVICE) {
             Ok(events) => {
@@ -207,7 +207,7 @@ async fn follow(
             }
         }
         tokio::time::sleep(pause).await;
-        pause = (2 * pause).min(SEARCH_AGAIN_MOST);
+        pause = (2 * pause).min(MAX_SEARCH_DELAY);
     }
 }
 
@@ -220,7 +220,7 @@ fn take(event: ServiceEvent, (own, env): &(String, String), found: &mut BTreeMap
                 return;
             };
             let is_known = found.contains_key(&service.fullname);
-            if is_known || found.len() < ADVERTS {
+            if is_known || found.len() < MAX_ADVERTS {
                 let before = found.insert(service.fullname.clone(), advert.clone());
                 if before.as_ref() != Some(&advert) {
                     tracing::debug!(?advert, "found `{}` at {}", advert.id, advert.raddr);

@@ -27,7 +27,7 @@ use crate::running::RunningNode;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// A search by mDNS starts over after this time. Its queries would otherwise become an hour apart.
-const MDNS_TIME: Duration = Duration::from_secs(30);
+const MDNS_RESTART_INTERVAL: Duration = Duration::from_secs(30);
 /// Delay before the first report, so that an ordinary election is not logged.
 const REPORT_DELAY: Duration = Duration::from_secs(4);
 /// Longest wait for one voter's answer in a report.
@@ -67,7 +67,8 @@ pub(crate) async fn watch(parts: &NodeParts<'_>, started: &RunningNode) -> Findi
 
         // A sole voter needs no other member, and `second_cluster` may be using mDNS.
         if !node.is_sole_voter() {
-            let is_mdns_old = parts.discovery.is_some() && last_round - mdns_began >= MDNS_TIME;
+            let is_mdns_old =
+                parts.discovery.is_some() && last_round - mdns_began >= MDNS_RESTART_INTERVAL;
             if status.leader.is_some() || is_removed || is_mdns_old {
                 // No search starts in this round: mDNS restarts its queries only after a pause.
                 parts.discovery.inspect(|discovery| discovery.rest());

@@ -17,9 +17,9 @@ use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
 
 /// Delay before each check, so that an ordinary start needs none.
-const PATIENCE: Duration = Duration::from_secs(3);
+const CHECK_DELAY: Duration = Duration::from_secs(3);
 /// Longest wait for a node's answer or a name's addresses. It delays the end of a failed join.
-const ANSWER: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The addresses that take part in a join, a formation or a cluster.
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ pub(crate) async fn watch<T, E>(
     let mut logged = BTreeSet::new();
     let result = loop {
         let waiting = async {
-            runtime::sleep(PATIENCE).await;
+            runtime::sleep(CHECK_DELAY).await;
             Box::pin(warnings_of_listed(parts, listed)).await
         };
         let warnings = tokio::select! {
@@ -92,8 +92,12 @@ async fn warnings_of_listed(parts: &NodeParts<'_>, listed: &[HostPort]) -> BTree
 /// Returns the names and Raft addresses of the node at `address` and of its cluster's members. A
 /// member forwards a join to the leader, so the leader's address matters too.
 async fn nodes_at(address: &HostPort, config: &Config) -> Vec<(String, String)> {
-    let here = runtime::timeout(ANSWER, who_is_at(config, address));
-    let (here, status) = join(here, peer_status::at_http(config, address, ANSWER)).await;
+    let here = runtime::timeout(RESPONSE_TIMEOUT, who_is_at(config, address));
+    let (here, status) = join(
+        here,
+        peer_status::at_http(config, address, RESPONSE_TIMEOUT),
+    )
+    .await;
     let mut nodes = Vec::new();
     if let Ok(Some(here)) = here {
         nodes.push((here.node, here.raft));
@@ -169,7 +173,7 @@ async fn is_local(address: &HostPort) -> bool {
     if address.is_loopback() {
         return true;
     }
-    match runtime::timeout(ANSWER, address.resolve()).await {
+    match runtime::timeout(RESPONSE_TIMEOUT, address.resolve()).await {
         Ok(Ok(found)) => found.iter().all(|it| it.ip().is_loopback()),
         Ok(Err(_)) | Err(_) => false,
     }

@@ -21,7 +21,7 @@ use crate::network::{LocalNode, PeerAddress, ask_forming, ask_status};
 use crate::running::{RunningNode, member};
 
 /// A leader that is not in the membership is sought for this long after its last heartbeat.
-const RECENT_CONTACT: Duration = Duration::from_secs(2);
+const MAX_CONTACT_AGE: Duration = Duration::from_secs(2);
 /// Bounds the delay of a start whose peers are cut off, whatever `-round-trip` is.
 const FIRST_LEADER_MAX_WAIT: Duration = Duration::from_secs(2);
 
@@ -233,7 +233,7 @@ pub(crate) async fn of_leader(parts: &NodeParts<'_>, started: &RunningNode) -> O
         let remote = (leader != started.identity.id).then_some(leader)?;
         return node.ask_peer(remote).await.ok();
     }
-    if node.contact().since_last_contact()? > RECENT_CONTACT {
+    if node.contact().since_last_contact()? > MAX_CONTACT_AGE {
         return None;
     }
     let callers = callers_of(parts, started.identity.cluster);

@@ -29,11 +29,11 @@ use crate::running::RunningNode;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between checks, however many new callers there are.
-const SHORT_PAUSE: Duration = Duration::from_millis(10);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// Checks in a row without a claim that end a suspension. One lost answer must not end it.
 const CHECKS_TO_RESUME: u32 = 3;
 /// How long a node that has dialled this node is asked for its status.
-const CALLER_AGE: Duration = Duration::from_secs(10);
+const MAX_CALLER_AGE: Duration = Duration::from_secs(10);
 /// Longest wait for the status of a caller from another cluster, unless five round trips take longer.
 /// One silent address delays the report of all callers, and the next check.
 const MAX_CLAIM_WAIT: Duration = Duration::from_secs(3);
@@ -46,7 +46,7 @@ const MAX_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 /// Longest further wait of a founder for callers to answer and to elect a leader. Their last leader
 /// may have been this node's predecessor. The whole wait is shorter than a client's default timeout.
 const MAX_ELECTION_WAIT: Duration = Duration::from_secs(4);
-const FOUNDER_POLL: Duration = Duration::from_millis(50);
+const FOUNDER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a member of another cluster must share with this node to be a claim.
 #[derive(Debug, Clone, Copy)]
@@ -125,7 +125,7 @@ pub(crate) async fn await_claims(parts: &NodeParts<'_>, started: &RunningNode) {
             if is_due && !is_open {
                 return;
             }
-            runtime::sleep(FOUNDER_POLL).await;
+            runtime::sleep(FOUNDER_POLL_INTERVAL).await;
         }
     };
     drop(tokio::time::timeout(wait + MAX_ELECTION_WAIT, check).await);
@@ -137,9 +137,9 @@ fn callers_of_other_clusters(
     node: &Node,
     own: &Identity,
 ) -> Vec<PeerAddress> {
-    let mut callers = parts.peers.callers().within(CALLER_AGE);
+    let mut callers = parts.peers.callers().within(MAX_CALLER_AGE);
     callers.retain(|it| it.cluster != own.cluster);
-    let refused = node.foreign_callers(CALLER_AGE);
+    let refused = node.foreign_callers(MAX_CALLER_AGE);
     callers.extend(refused.iter().flat_map(|it| addresses_of(&it.0)));
     callers
 }
@@ -172,14 +172,14 @@ pub(crate) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findi
             findings.fault = Some(older_copy);
             return findings;
         }
-        runtime::sleep(SHORT_PAUSE).await;
+        runtime::sleep(MIN_CHECK_INTERVAL).await;
         drop(tokio::time::timeout(CHECK_INTERVAL, parts.peers.callers().next_new()).await);
     }
 }
 
 /// Asks the callers of other clusters for their status, and records those that claim this node.
 async fn report_claims(config: &Config, node: &Node) {
-    let callers = node.foreign_callers(CALLER_AGE);
+    let callers = node.foreign_callers(MAX_CALLER_AGE);
     let peers: Vec<_> = callers.iter().flat_map(|it| addresses_of(&it.0)).collect();
     let limit = MAX_CLAIM_WAIT.max(5 * config.raft_options.round_trip);
     let asked = peers.chunks(1).map(|it| peer_status::of_peers(config, it));
@@ -275,7 +275,7 @@ impl SoleVoterGuard<'_> {
     async fn wait_until_visible(&self) {
         // A node that cannot lead stays suspended, and still gives a `stale` backup.
         while self.node.is_sole_voter() && !leads_with_quorum(&self.node.status()) {
-            runtime::sleep(SHORT_PAUSE).await;
+            runtime::sleep(MIN_CHECK_INTERVAL).await;
         }
         if let Some(discovery) = self.parts.discovery.filter(|_| self.node.is_sole_voter()) {
             drop(discovery.found());
@@ -289,7 +289,7 @@ impl SoleVoterGuard<'_> {
             return None;
         }
         let config = self.parts.config;
-        let mut peers = self.parts.peers.callers().within(CALLER_AGE);
+        let mut peers = self.parts.peers.callers().within(MAX_CALLER_AGE);
         // Only a voter dials for Raft. This evidence needs no answer, which a firewall may prevent.
         let is_later_voter = |it: &&PeerAddress| {
             it.cluster.to_string() == self.own_cluster_id && self.node.is_later_id(it.id)

@@ -25,17 +25,17 @@ use super::dial::connect::Dialler;
 use super::wire::{Connection, LocalNode, Purpose, decode, encode};
 
 /// Intervals between the receiver's reports, with and without progress.
-const REPORT: Duration = Duration::from_millis(100);
-const REPORT_AGAIN: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection without a report for this long is closed.
-const SILENT: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Idle timeout while receiving a full copy of a member's multi-master keys.
-const COPY_SILENT: Duration = Duration::from_secs(30);
+const COPY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between checks for membership changes and for other nodes' changes to relay.
-const LOOK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Dial timeout, and the minimum and maximum reconnect delay.
-const DIAL: Duration = Duration::from_secs(5);
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), MAX_REDIAL_PAUSE);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+const RECONNECT_DELAYS: (Duration, Duration) = (Duration::from_millis(50), MAX_REDIAL_PAUSE);
 /// Every member dials a missing member at least this often, with or without a leader.
 pub(crate) const MAX_REDIAL_PAUSE: Duration = Duration::from_secs(1);
 
@@ -66,24 +66,27 @@ pub(crate) async fn share(
             multi.set_members(members, |id| consensus.is_read_replica(id));
         }
         multi.look();
-        sleep_aligned(LOOK).await;
+        sleep_aligned(CHECK_INTERVAL).await;
     }
 }
 
 async fn keep_sending(multi: Multi, dialler: Dialler, to: NodeId) {
-    let mut pause = PAUSE.0;
+    let mut pause = RECONNECT_DELAYS.0;
     loop {
-        if let Ok(connection) = dialler.connect(to, None, Purpose::Multi, DIAL).await {
+        if let Ok(connection) = dialler
+            .connect(to, None, Purpose::Multi, DIAL_TIMEOUT)
+            .await
+        {
             let began = clock::now();
             let ended = send_to(&multi, connection, to).await;
             tracing::debug!(to, ?ended, "a connection for multi-master keys has ended");
             multi.lost(to);
-            if clock::since(began) > SILENT {
-                pause = PAUSE.0;
+            if clock::since(began) > REPORT_TIMEOUT {
+                pause = RECONNECT_DELAYS.0;
             }
         }
         sleep(pause).await;
-        pause = (2 * pause).min(PAUSE.1);
+        pause = (2 * pause).min(RECONNECT_DELAYS.1);
     }
 }
 
@@ -107,7 +110,7 @@ async fn hear(
 ) -> io::Result<()> {
     let mut is_first = true;
     loop {
-        let frame = timeout(SILENT, reports.next()).await?;
+        let frame = timeout(REPORT_TIMEOUT, reports.next()).await?;
         match decode(&frame.ok_or(io::ErrorKind::UnexpectedEof)??)? {
             PeerReport::Seen(seen) => {
                 multi.record_report(to, &seen, is_first);
@@ -129,7 +132,7 @@ async fn send(
         let changed = multi.changed();
         let view = multi.view().map_err(io::Error::other)?;
         let now = clock::now();
-        let is_due = looked.is_none_or(|at| now.duration_since(at) >= LOOK);
+        let is_due = looked.is_none_or(|at| now.duration_since(at) >= CHECK_INTERVAL);
         let next = {
             let mut outbox = outbox.lock();
             match is_due {
@@ -151,7 +154,7 @@ async fn send(
                 }
                 tokio::select! {
                     () = changed => {}
-                    () = sleep_aligned(LOOK) => looked = None,
+                    () = sleep_aligned(CHECK_INTERVAL) => looked = None,
                     () = wants_copy.notified() => {
                         let known = outbox.lock().known().clone();
                         tracing::debug!("sending a copy of the multi-master keys");
@@ -187,12 +190,12 @@ async fn report(multi: &Multi, mut sink: Sink, wants_copy: &Notify) -> io::Resul
     loop {
         let state = multi.view().map_err(io::Error::other)?.state;
         let news = state.news_since(&reported);
-        if is_first || !news.is_empty() || clock::since(at) >= REPORT_AGAIN {
+        if is_first || !news.is_empty() || clock::since(at) >= IDLE_REPORT_INTERVAL {
             sink.send(encode(&PeerReport::Seen(news))?).await?;
             (reported, is_first, at) = (state, false, clock::now());
         }
         tokio::select! {
-            () = sleep_aligned(REPORT) => {}
+            () = sleep_aligned(REPORT_INTERVAL) => {}
             () = wants_copy.notified() => sink.send(encode(&PeerReport::Copy)?).await?,
         }
     }
@@ -208,7 +211,7 @@ async fn take(
     let mut copying = None;
     let mut copy = StateCopy::default();
     loop {
-        let limit = copying.is_some().then_some(COPY_SILENT);
+        let limit = copying.is_some().then_some(COPY_IDLE_TIMEOUT);
         let frame = tokio::select! {
             frame = bounded(limit, frames.next()) => frame?,
             () = failed.cancelled() => return Err(io::ErrorKind::InvalidData.into()),

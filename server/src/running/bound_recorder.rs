@@ -12,9 +12,9 @@ use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
 /// A new term, membership or verdict of divergence is recorded within this time.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum interval between writes for new entries alone, and after a failed write.
-const INTERVAL: Duration = Duration::from_secs(2);
+const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(2);
 /// Longest wait for the last write when the node stops.
 pub(super) const FINISH_WAIT: Duration = Duration::from_secs(3);
 
@@ -68,14 +68,14 @@ impl BoundWriter {
             tokio::select! {
                 biased;
                 _ = &mut finished => break,
-                () = runtime::sleep_aligned(POLL) => {}
+                () = runtime::sleep_aligned(POLL_INTERVAL) => {}
             }
             let bound = self.current();
             let is_urgent = bound.position.term != self.stored.position.term
                 || bound.members != self.stored.members
                 || bound.diverged_at != self.stored.diverged_at;
             if bound != self.stored && (clock::now() >= due || is_urgent && !self.has_failed) {
-                due = clock::now() + INTERVAL;
+                due = clock::now() + MIN_WRITE_INTERVAL;
                 self.write(bound).await;
             }
         }

@@ -11,8 +11,8 @@ use conclave_shared::api::cluster::DiskState;
 use crate::config::Config;
 
 /// Polling intervals: normal, and when free space is near the reserve.
-const POLL: Duration = Duration::from_millis(100);
-const POLL_NEAR: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MIB: u64 = 1 << 20;
 
 /// Returns the free-space tracker for the data directory's disk.
@@ -61,7 +61,12 @@ pub(super) async fn watch(config: Config, disk: DiskSpace, syncs: SyncMonitor) {
             log_state(&disk, state);
             logged = state;
         }
-        runtime::sleep_aligned(if disk.is_near() { POLL_NEAR } else { POLL }).await;
+        runtime::sleep_aligned(if disk.is_near() {
+            FAST_POLL_INTERVAL
+        } else {
+            POLL_INTERVAL
+        })
+        .await;
     }
 }
 

@@ -20,7 +20,7 @@ use conclave_core::node::{
     BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
     NodeOptions, VotingMode,
 };
-use conclave_core::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
+use conclave_core::raft::timeouts::{STOP_HANDOVER_WAIT, STOP_LAST_HANDOVER_WAIT};
 use conclave_core::raft::{Member, NodeId};
 use conclave_core::storage::{
     DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, StateMachine, Storage,
@@ -40,9 +40,9 @@ use crate::network::{
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
-const RETURNING: usize = 64;
+const MAX_RECONNECTED_MEMBERS: usize = 64;
 const MEMBERSHIP_WAIT: Duration = Duration::from_secs(3);
-const MEMBERSHIP_POLL: Duration = Duration::from_millis(10);
+const MEMBERSHIP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What a node needs to run, besides its identity and its storage.
 pub(crate) struct Components<'a> {
@@ -79,7 +79,7 @@ impl RunningNode {
     pub(crate) async fn wait_for_membership(&self) -> Vec<MemberAddress> {
         let until = clock::now() + MEMBERSHIP_WAIT;
         while self.node.members().is_empty() && clock::now() < until {
-            runtime::sleep(MEMBERSHIP_POLL).await;
+            runtime::sleep(MEMBERSHIP_POLL_INTERVAL).await;
         }
         self.node.members()
     }
@@ -92,18 +92,18 @@ impl RunningNode {
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
     /// log and the history.
     pub(crate) async fn stop(self, peers: &PeerServer, why: &'static str) {
-        self.hand_over(STOP_HANDOVER).await;
+        self.hand_over(STOP_HANDOVER_WAIT).await;
         self.close(peers, why).await;
     }
 
     /// As [`Self::stop`], with a snapshot for the next start in the time that the handover leaves. That
     /// time counts from `began`.
     pub(crate) async fn stop_for_exit(self, began: Instant, peers: &PeerServer) {
-        let left = || STOP_HANDOVER.saturating_sub(clock::since(began));
+        let left = || STOP_HANDOVER_WAIT.saturating_sub(clock::since(began));
         self.hand_over(left()).await;
         let (term, limit) = (
             self.node.status().term,
-            left().saturating_sub(STOP_LAST_HANDOVER),
+            left().saturating_sub(STOP_LAST_HANDOVER_WAIT),
         );
         if runtime::timeout(limit, self.node.snapshot_before_stop())
             .await
@@ -123,7 +123,9 @@ impl RunningNode {
             .await
             .is_err()
         {
-            tracing::warn!("stopping without a successor: no handover within {STOP_HANDOVER:?}");
+            tracing::warn!(
+                "stopping without a successor: no handover within {STOP_HANDOVER_WAIT:?}"
+            );
         }
     }
 
@@ -218,7 +220,7 @@ async fn start_node(
     let voting = recall_members(config, &identity, &addresses);
     let local = local(config, &identity, voting, multi);
     let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());
-    let (returned, returning) = mpsc::channel(RETURNING);
+    let (returned, returning) = mpsc::channel(MAX_RECONNECTED_MEMBERS);
     let network = PeerTransport::new(&local, &addresses, full_disks.clone(), returned);
     let setup = ConsensusSetup {
         cluster: identity.cluster,

@@ -14,13 +14,13 @@ use super::transaction::entry_bytes;
 use super::{Key, Put, RangeQuery, RangeResult, Record, Span};
 
 /// Maximum number of steps in all branches together: one condition with two full branches.
-const STEPS: usize = 1 + 2 * limits::TXN_OPERATIONS;
+const MAX_STEPS: usize = 1 + 2 * limits::TXN_OPERATIONS;
 /// Maximum number of steps in a batch that is not [long](Batch::is_long).
-const SHORT_STEPS: usize = 1_024;
+const MAX_SHORT_STEPS: usize = 1_024;
 /// Maximum number of nested conditions.
-const DEPTH: usize = 8;
+const MAX_DEPTH: usize = 8;
 /// Maximum number of keys that a batch in the log may look at.
-pub(super) const VISITED_KEYS: usize = 100_000;
+pub(super) const MAX_VISITED_KEYS: usize = 100_000;
 
 /// A valid list of steps.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ pub enum StepResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
     #[error(
-        "a transaction has at most {} entries in a list, {STEPS} operations and {DEPTH} levels",
+        "a transaction has at most {} entries in a list, {MAX_STEPS} operations and {MAX_DEPTH} levels",
         limits::TXN_OPERATIONS
     )]
     TooManySteps,
@@ -129,7 +129,7 @@ pub enum InvalidBatch {
 /// The limit that a batch would pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum BatchLimit {
-    #[error("a request that writes may look at {VISITED_KEYS} keys at most")]
+    #[error("a request that writes may look at {MAX_VISITED_KEYS} keys at most")]
     Visited,
     /// The limit before data format 5.
     #[error("a request may delete {} keys at most", limits::RECURSIVE_DELETE_KEYS)]
@@ -158,7 +158,7 @@ impl Batch {
     /// The steps pass a limit, or could change a key twice: history has one change per key and
     /// revision.
     pub fn new(steps: Vec<Step>) -> Result<Self, InvalidBatch> {
-        if steps.len() > STEPS || !fits(&steps, limits::TXN_OPERATIONS, DEPTH) {
+        if steps.len() > MAX_STEPS || !fits(&steps, limits::TXN_OPERATIONS, MAX_DEPTH) {
             return Err(InvalidBatch::TooManySteps);
         }
         if steps.len() > 1 {
@@ -174,7 +174,7 @@ impl Batch {
     /// Returns true if the batch is longer than etcd allows by default.
     #[must_use]
     pub fn is_long(&self) -> bool {
-        self.steps.len() > SHORT_STEPS || !fits(&self.steps, limits::OPS_PER_REQUEST, DEPTH)
+        self.steps.len() > MAX_SHORT_STEPS || !fits(&self.steps, limits::OPS_PER_REQUEST, MAX_DEPTH)
     }
 
     /// Returns the number of steps and comparisons.
@@ -257,7 +257,7 @@ impl Batch {
     pub fn work(&self) -> usize {
         let of_span = |span: &Span| match span {
             Span::Key(_) => 1,
-            Span::Range { .. } => VISITED_KEYS,
+            Span::Range { .. } => MAX_VISITED_KEYS,
         };
         let each = self.steps.iter().map(|step| match step {
             Step::If { comparisons, .. } => comparisons.iter().map(|it| of_span(&it.span)).sum(),

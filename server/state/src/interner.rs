@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 /// Maximum number of values in one table. A full table starts again.
-pub(super) const INTERNED_VALUES: usize = 2_048;
+pub(super) const MAX_INTERNED_VALUES: usize = 2_048;
 
 pub(super) struct Interner<T>(HashTable<(u64, Arc<T>)>);
 
@@ -24,7 +24,7 @@ impl<T> Interner<T> {
         if let Some((_, known)) = self.0.find(hash, |(_, known)| is_equal(known)) {
             return known.clone();
         }
-        if self.0.len() >= INTERNED_VALUES {
+        if self.0.len() >= MAX_INTERNED_VALUES {
             self.0.clear();
         }
         let value = Arc::new(make());

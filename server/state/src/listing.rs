@@ -12,7 +12,7 @@ use super::span::after_prefix;
 use super::{Key, KeySource, Record};
 
 /// Maximum keys scanned per page for folder counts. Later folders get only the remaining budget.
-const COUNT_BUDGET: u64 = 100_000;
+const MAX_COUNTED_KEYS: u64 = 100_000;
 
 /// What to list, and how much of it.
 #[derive(Debug, Clone)]
@@ -58,7 +58,7 @@ pub struct Page {
 pub fn page(state: &impl KeySource, listing: &Listing<'_>) -> Page {
     let mut page = Page::default();
     let mut bytes = 0;
-    let mut budget = COUNT_BUDGET;
+    let mut budget = MAX_COUNTED_KEYS;
     let mut at = listing.start.max(listing.prefix.as_bytes()).to_vec();
     loop {
         let mut jump = None;

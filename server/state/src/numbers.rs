@@ -7,7 +7,7 @@
 /// The time from which [`number_at`] counts: 2026-01-01 in milliseconds since 1970.
 pub const NUMBER_EPOCH_MS: u64 = 1_767_225_600_000;
 /// A clock that gives this number or more is wrong. JavaScript's numbers are exact below 2^53.
-const CLOCK_NUMBERS: u64 = 1 << 52;
+const CLOCK_NUMBER_LIMIT: u64 = 1 << 52;
 
 /// Returns a wall time in microseconds since 2026. No cluster uses a million numbers a second, so
 /// the result is above all revisions, sessions and tokens of an earlier cluster.
@@ -25,7 +25,7 @@ pub(super) fn next(last: u64, index: u64, wall_time_ms: u64) -> u64 {
 
     // Only the first number reads the clock, so a clock that goes wrong later changes nothing.
     let clock = number_at(wall_time_ms);
-    if last == 0 && clock < CLOCK_NUMBERS {
+    if last == 0 && clock < CLOCK_NUMBER_LIMIT {
         return number.max(clock);
     }
     number

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 
-use super::batch::{BatchLimit, VISITED_KEYS};
+use super::batch::{BatchLimit, MAX_VISITED_KEYS};
 use super::{Key, KeySource, Record, Span, State};
 
 /// Bytes counted for a returned record in addition to its texts and its value.
@@ -72,7 +72,7 @@ pub struct Allowance {
 impl Allowance {
     /// For a batch in the log, which blocks all other writes while it is applied.
     pub(super) const LOGGED: Self = Self {
-        visits: VISITED_KEYS,
+        visits: MAX_VISITED_KEYS,
         bytes: limits::TXN_RESULT_BYTES,
     };
 

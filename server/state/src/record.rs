@@ -245,7 +245,7 @@ impl Record {
 }
 
 impl PlanRecord for Record {
-    fn content(&self) -> (&[u8], &str) {
+    fn value_and_type(&self) -> (&[u8], &str) {
         (&self.value, self.content_type())
     }
 
@@ -346,7 +346,7 @@ impl<'de> Deserialize<'de> for Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interner::INTERNED_VALUES;
+    use crate::interner::MAX_INTERNED_VALUES;
 
     #[test]
     fn a_record_and_its_reference_counts_fit_in_80_bytes() {
@@ -358,7 +358,7 @@ mod tests {
         let first = Labels::shared("text/plain", "n1");
         assert!(Arc::ptr_eq(&first, &Labels::shared("text/plain", "n1")));
         // More pairs than the table holds.
-        for number in 0..2 * INTERNED_VALUES {
+        for number in 0..2 * MAX_INTERNED_VALUES {
             let (content_type, origin) = ((number / 32).to_string(), (number % 32).to_string());
             let labels = Labels::shared(&content_type, &origin);
             assert_eq!(*labels.content_type, *content_type);

@@ -42,7 +42,7 @@ impl RequestId {
     /// 36^9.
     #[must_use]
     pub fn of(first: u64, second: u64) -> Self {
-        let mut text = [0; 2 * DIGITS + 1];
+        let mut text = [0; 2 * MAX_DIGITS + 1];
         let mut start = text.len();
         let mut push = |byte| {
             start -= 1;
@@ -50,7 +50,7 @@ impl RequestId {
         };
         push_digits(second, 1, &mut push);
         push(b'-');
-        push_digits(first, DIGITS, &mut push);
+        push_digits(first, MAX_DIGITS, &mut push);
         let text = text[start..].iter().map(|byte| char::from(*byte));
         Self::unnamed(text.collect())
     }
@@ -90,7 +90,7 @@ impl RequestId {
 }
 
 /// Maximum number of digits of a `u64` in base 36.
-const DIGITS: usize = 13;
+const MAX_DIGITS: usize = 13;
 
 /// Pushes the digits of a number in base 36, least significant first.
 fn push_digits(number: u64, least: usize, push: &mut impl FnMut(u8)) {

@@ -1,8 +1,8 @@
 //! The outcome of each request id: the table that deduplicates retried writes.
 //!
 //! The table is replicated state: every replica evicts the same ids at the same log index (Raft
-//! dissertation §6.3). The newest [`KEPT`] ids are always retained. Older ids are retained for up
-//! to [`LONGEST_MS`] of log time, while the table is smaller than [`BYTES`].
+//! dissertation §6.3). The newest [`MIN_KEPT_IDS`] ids are always retained. Older ids are retained for up
+//! to [`MAX_ID_AGE_MS`] of log time, while the table is smaller than [`MAX_TABLE_BYTES`].
 //!
 //! Eviction is safe for in-flight writes (invariant 13). Each command carries an index that was
 //! committed when its origin received it. If a later outcome was evicted, the command might be a duplicate,
@@ -16,11 +16,11 @@ use super::shared_queue::SharedQueue;
 use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
 
 /// Number of ids retained regardless of age.
-const KEPT: usize = 100_000;
-/// Maximum age of ids beyond [`KEPT`], milliseconds of log time.
-const LONGEST_MS: u64 = 10 * 60 * 1_000;
-/// Once the table reaches this size, at most [`KEPT`] ids are retained.
-const BYTES: u64 = 16 << 20;
+const MIN_KEPT_IDS: usize = 100_000;
+/// Maximum age of ids beyond [`MIN_KEPT_IDS`], milliseconds of log time.
+const MAX_ID_AGE_MS: u64 = 10 * 60 * 1_000;
+/// Once the table reaches this size, at most [`MIN_KEPT_IDS`] ids are retained.
+const MAX_TABLE_BYTES: u64 = 16 << 20;
 /// Size of the buffer for hashing an entry: three `u64`s and an encoded outcome. An outcome is a
 /// variant tag and up to four numbers, at most ten bytes each.
 const HASHED_BYTES: usize = 3 * 8 + 5 * 10;
@@ -63,7 +63,7 @@ pub struct Requests {
 
 impl Requests {
     /// An outcome stays for at least this many later log entries.
-    pub const ALWAYS_KEPT: u64 = KEPT as u64;
+    pub const MIN_KEPT_ENTRIES: u64 = MIN_KEPT_IDS as u64;
 
     /// Returns the outcome for a command that must not be applied, such as a retry.
     pub(super) fn refuse(&self, command: &Command) -> Option<Outcome> {
@@ -136,11 +136,13 @@ impl Requests {
     }
 
     fn forget(&mut self, now_ms: u64) {
-        while self.entries.len() > KEPT {
+        while self.entries.len() > MIN_KEPT_IDS {
             let Some(oldest) = self.entries.front() else {
                 return;
             };
-            if self.bytes <= BYTES && now_ms.saturating_sub(oldest.log_time_ms) <= LONGEST_MS {
+            if self.bytes <= MAX_TABLE_BYTES
+                && now_ms.saturating_sub(oldest.log_time_ms) <= MAX_ID_AGE_MS
+            {
                 return;
             }
             let id_hashed = id_hash(&oldest.id);
@@ -213,7 +215,7 @@ impl Requests {
     #[must_use]
     pub fn restore(forgotten: u64, expected: u64) -> Self {
         Self {
-            index: HashTable::with_capacity(expected.min(BYTES / ENTRY_BYTES) as usize),
+            index: HashTable::with_capacity(expected.min(MAX_TABLE_BYTES / ENTRY_BYTES) as usize),
             forgotten,
             ..Self::default()
         }
@@ -381,7 +383,7 @@ mod tests {
     #[test]
     fn the_last_100_000_ids_stay_and_older_ones_go_by_age() {
         let mut machine = RequestMachine::new();
-        for number in 0..KEPT as u64 {
+        for number in 0..MIN_KEPT_IDS as u64 {
             machine.apply(
                 &format!("r{number}"),
                 u64::MAX,
@@ -389,23 +391,23 @@ mod tests {
                 withdraw(&format!("w{number}")),
             );
         }
-        assert_eq!(machine.requests.len(), KEPT);
-        let young = machine.apply("y", u64::MAX, LONGEST_MS, withdraw("young"));
+        assert_eq!(machine.requests.len(), MIN_KEPT_IDS);
+        let young = machine.apply("y", u64::MAX, MAX_ID_AGE_MS, withdraw("young"));
         assert!(matches!(young, Outcome::Settlement(_)));
         assert_eq!(
             machine.requests.len(),
-            KEPT + 1,
+            MIN_KEPT_IDS + 1,
             "nothing is evicted within the age and size limits"
         );
-        machine.apply("z", u64::MAX, LONGEST_MS + 1, withdraw("old"));
-        assert_eq!(machine.requests.len(), KEPT);
+        machine.apply("z", u64::MAX, MAX_ID_AGE_MS + 1, withdraw("old"));
+        assert_eq!(machine.requests.len(), MIN_KEPT_IDS);
         assert_eq!(machine.requests.forgotten(), 2);
         let id = |text: &str| RequestId::new(text).unwrap();
         assert!(machine.requests.get(&id("w1")).is_none());
         assert_eq!(machine.requests.get(&id("w2")).unwrap().index, 3);
         assert_eq!(
             machine.requests.get(&id("old")).unwrap().index,
-            KEPT as u64 + 2
+            MIN_KEPT_IDS as u64 + 2
         );
     }
 
@@ -416,7 +418,7 @@ mod tests {
         for number in 0..200_000 {
             requests.settle(number + 1, 0, &id(number));
         }
-        let most = BYTES / (ENTRY_BYTES + 64);
+        let most = MAX_TABLE_BYTES / (ENTRY_BYTES + 64);
         assert_eq!(requests.len() as u64, most);
         assert_eq!(requests.forgotten(), 200_000 - most);
         assert!(requests.get(&id(199_999)).is_some());
@@ -425,11 +427,11 @@ mod tests {
     #[test]
     fn a_command_older_than_what_was_forgotten_is_refused() {
         let mut machine = RequestMachine::new();
-        for number in 0..=KEPT {
+        for number in 0..=MIN_KEPT_IDS {
             machine.apply(
                 "r",
                 u64::MAX,
-                number as u64 * LONGEST_MS,
+                number as u64 * MAX_ID_AGE_MS,
                 withdraw(&format!("w{number}")),
             );
         }

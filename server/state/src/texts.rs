@@ -12,21 +12,21 @@ use serde::{Deserialize, Deserializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Number of strings cached per thread.
-const REMEMBERED: usize = 64;
+const MAX_CACHED_TEXTS: usize = 64;
 /// Maximum length of a cached string, in bytes.
-const LONGEST: usize = 256;
+const MAX_TEXT_BYTES: usize = 256;
 
 thread_local! {
-    static TEXTS: RefCell<[Option<Arc<str>>; REMEMBERED]> = const { RefCell::new([const { None }; REMEMBERED]) };
+    static TEXTS: RefCell<[Option<Arc<str>>; MAX_CACHED_TEXTS]> = const { RefCell::new([const { None }; MAX_CACHED_TEXTS]) };
 }
 
 /// Returns the string, from the cache if possible.
 #[must_use]
 pub fn shared(text: &str) -> Arc<str> {
-    if text.len() > LONGEST {
+    if text.len() > MAX_TEXT_BYTES {
         return text.into();
     }
-    let slot = xxh3_64(text.as_bytes()) as usize % REMEMBERED;
+    let slot = xxh3_64(text.as_bytes()) as usize % MAX_CACHED_TEXTS;
     TEXTS.with_borrow_mut(|texts| match &texts[slot] {
         Some(known) if **known == *text => known.clone(),
         _ => {
@@ -74,10 +74,10 @@ mod tests {
     #[test]
     fn the_same_text_is_one_allocation_and_a_long_one_is_itself() {
         assert!(Arc::ptr_eq(&shared("text/plain"), &shared("text/plain")));
-        let long = "x".repeat(LONGEST + 1);
+        let long = "x".repeat(MAX_TEXT_BYTES + 1);
         assert!(!Arc::ptr_eq(&shared(&long), &shared(&long)));
         // More strings than cache slots.
-        for number in 0..4 * REMEMBERED {
+        for number in 0..4 * MAX_CACHED_TEXTS {
             let text = number.to_string();
             assert_eq!(*shared(&text), *text);
         }

@@ -16,7 +16,7 @@ pub const NONCE_PREFIX: &str = "nonce";
 /// Stands between the hint and the hash of a name.
 pub const NAME_SEPARATOR: &str = "--";
 /// The most characters of a name's hint.
-pub const HINT_CHARACTERS: usize = 14;
+pub const MAX_HINT_CHARACTERS: usize = 14;
 /// The number of base32 characters of a name's hash.
 pub const HASH_CHARACTERS: usize = 16;
 

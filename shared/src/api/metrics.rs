@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// Seconds of samples that a node keeps; the maximum and default `range`.
-pub const RANGE_S: u64 = 15 * 60;
+pub const MAX_RANGE_S: u64 = 15 * 60;
 /// Longest `step`, seconds.
-pub const STEP_S: u64 = 60;
+pub const MAX_STEP_S: u64 = 60;
 
 /// How samples are combined when a step is longer than a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Number of changes that a node keeps.
-pub const KEPT_CHANGES: usize = 200;
+pub const MAX_KEPT_CHANGES: usize = 200;
 
 /// What a [`ClusterChange`] is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -21,7 +21,7 @@ pub struct PlanValue {
 }
 
 impl PlanRecord for PlanValue {
-    fn content(&self) -> (&[u8], &str) {
+    fn value_and_type(&self) -> (&[u8], &str) {
         (&self.bytes, &self.content_type)
     }
 

@@ -27,7 +27,7 @@ pub use transactions::PlanPart;
 /// What a plan needs to know of a key's record.
 pub trait PlanRecord {
     /// Returns the value and its content type.
-    fn content(&self) -> (&[u8], &str);
+    fn value_and_type(&self) -> (&[u8], &str);
 
     /// Returns true if the key has a TTL or a lease, and so belongs to a running program.
     fn is_temporary(&self) -> bool;
@@ -52,7 +52,8 @@ impl PlanAction {
             (Some(_), None) => Difference::Removed,
             // A key that is equal now but will expire must be named too.
             (Some(old), Some(new))
-                if old.content() != new.content() || old.is_temporary() != new.is_temporary() =>
+                if old.value_and_type() != new.value_and_type()
+                    || old.is_temporary() != new.is_temporary() =>
             {
                 Difference::Changed
             }

@@ -14,7 +14,7 @@ use super::source::{SourceValue, folder_name};
 use super::transactions::quoted;
 
 /// Deepest nesting. Each level parses its content again.
-const LEVELS: usize = 64;
+const MAX_DEPTH: usize = 64;
 /// Most names of an object and the objects around it. They are kept to find repeated ones.
 const MAX_OPEN_NAMES: usize = 2_000_000;
 
@@ -146,8 +146,8 @@ impl<'a> JsonSlice<'a> {
     }
 
     pub(super) fn for_each_child(self, take: ChildSink<'_, 'a>) -> Result<(), String> {
-        if self.level > LEVELS {
-            return Err(self.at(&format!("the nesting is deeper than {LEVELS} levels")));
+        if self.level > MAX_DEPTH {
+            return Err(self.at(&format!("the nesting is deeper than {MAX_DEPTH} levels")));
         }
         let mut visitor = ChildVisitor {
             parent: self,

@@ -6,9 +6,9 @@ use crate::api::cause::Cause;
 use crate::api::cluster::{ClusterStatus, DiskState, HealingStatus, MemberStatus, NodeStatus};
 
 /// Time after which unsent multi-master changes are a problem, in milliseconds.
-const UNSENT_LIMIT_MS: u64 = 60_000;
+const MAX_UNSENT_AGE_MS: u64 = 60_000;
 /// Largest difference of clocks that is not reported, in milliseconds. It exceeds the time of one poll.
-const SKEW_LIMIT_MS: u64 = 2_000;
+const MAX_SKEW_MS: u64 = 2_000;
 const HOUR_MS: u64 = 60 * 60_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// A certificate expires soon if less than this time and less than a sixth of its lifetime remain.
@@ -189,7 +189,7 @@ impl<'a> MemberViews<'a> {
             _ => polled().find(|it| it.id == self.status.id)?.now_ms,
         };
         let own = member.status.as_ref()?.now_ms;
-        if own.abs_diff(reference) <= SKEW_LIMIT_MS {
+        if own.abs_diff(reference) <= MAX_SKEW_MS {
             return None;
         }
         let side = if own > reference {
@@ -221,7 +221,7 @@ fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
         if multi.state == "closed" {
             let cause = |reason| format!("The multi-master files of {node} are closed: {reason}.");
             found.push((ProblemKind::MultiClosed, multi.reason.as_ref().map(cause)));
-        } else if multi.unsent_ms >= UNSENT_LIMIT_MS {
+        } else if multi.unsent_ms >= MAX_UNSENT_AGE_MS {
             found.push((ProblemKind::MultiUnsent, None));
         }
     }

@@ -5,7 +5,7 @@ use super::{MemberProblem, MemberViews, ProblemKind, Statement, StatementKind, l
 use crate::api::cluster::{MemberStatus, Stranger, StrangerKind};
 
 /// Most strangers that one sentence names.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED_PEERS: usize = 3;
 
 impl<'a> MemberViews<'a> {
     /// Reports the nodes that ask for the member's name.
@@ -101,9 +101,9 @@ fn enumerated(locations: impl Iterator<Item = String>) -> Option<String> {
             sorted.insert(at, location);
         }
     }
-    if sorted.len() > MAX_NAMED {
-        let more = format!("{} more", sorted.len() - MAX_NAMED);
-        sorted.truncate(MAX_NAMED);
+    if sorted.len() > MAX_NAMED_PEERS {
+        let more = format!("{} more", sorted.len() - MAX_NAMED_PEERS);
+        sorted.truncate(MAX_NAMED_PEERS);
         sorted.push(more);
     }
     let names: Vec<&str> = sorted.iter().map(String::as_str).collect();

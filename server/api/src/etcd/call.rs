@@ -34,7 +34,7 @@ pub(super) const REPLY_COPIES: usize = 2;
 /// Largest response; gRPC clients take 2 GiB at most.
 const REPLY_BYTES: usize = 1 << 30;
 /// How often an idle stream checks that its token is still valid.
-const RECHECK: Duration = Duration::from_secs(1);
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Largest message of a stream. Such messages need no share of the budget.
 pub(super) const STREAMED_BYTES: usize = SMALL_BYTES;
@@ -272,7 +272,7 @@ impl EtcdCall {
         Ok(async move {
             let token_ended = async {
                 loop {
-                    tokio::time::sleep(RECHECK).await;
+                    tokio::time::sleep(TOKEN_CHECK_INTERVAL).await;
                     if let Err(error) = edge.check_running_call() {
                         return Status::from(error);
                     }

@@ -48,7 +48,7 @@ const SPARE_STREAMS: usize = 1_024;
 /// Bytes that one connection's waiting calls may hold before they need the node's allowance.
 const BACKLOG_BYTES: usize = 1 << 20;
 /// An HTTP/1 connection without a request is closed after this time.
-const IDLE: Duration = Duration::from_secs(600);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) type EtcdStream = BufReader<MaybeTls<ClientStream<TcpStream>>>;
 
@@ -127,7 +127,7 @@ async fn serve_http1(
     });
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(IDLE)
+        .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(2 * options.max_header_bytes)
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();

@@ -16,7 +16,7 @@ use super::call::ReplyStream;
 use super::error;
 
 /// A longer timeout counts as none.
-const LONGEST: Duration = Duration::from_secs(365 * 24 * 3_600);
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct CallDeadline(Option<Instant>);
@@ -40,7 +40,7 @@ impl CallDeadline {
             b'n' => Duration::from_nanos(count),
             _ => return None,
         };
-        Some(Self((timeout <= LONGEST).then(|| began + timeout)))
+        Some(Self((timeout <= MAX_TIMEOUT).then(|| began + timeout)))
     }
 
     pub(super) const fn end(self) -> Option<Instant> {

@@ -203,16 +203,16 @@ pub(super) fn messages(chunks: RequestStream, has_gzip: bool) -> RequestStream {
 /// Reads the message of a unary call, after reserving its memory. A compressed message that is not
 /// small reserves the limit. As in etcd, the call does not wait for the end of the request.
 async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<Bytes, Status> {
-    const LIMIT: usize = limits::ETCD_REQUEST_BYTES;
+    const MAX_MESSAGE_BYTES: usize = limits::ETCD_REQUEST_BYTES;
     if !reader.has_more().await? {
         return Err(malformed(Code::Unknown, "has no message"));
     }
-    let (length, is_compressed) = reader.prefix(LIMIT).await?;
+    let (length, is_compressed) = reader.prefix(MAX_MESSAGE_BYTES).await?;
     let is_large = length > SMALL_BYTES;
     reader.chunks = call
         .reserve(
             if is_compressed && is_large {
-                LIMIT
+                MAX_MESSAGE_BYTES
             } else {
                 length
             },
@@ -227,9 +227,9 @@ async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<
         if let Some(small) = decompressed(&message, SMALL_BYTES)? {
             return Ok(small);
         }
-        drop(call.reserve(LIMIT, reader.chunks).await?);
+        drop(call.reserve(MAX_MESSAGE_BYTES, reader.chunks).await?);
     }
-    decompressed(&message, LIMIT)?.ok_or_else(error::too_large)
+    decompressed(&message, MAX_MESSAGE_BYTES)?.ok_or_else(error::too_large)
 }
 
 /// Returns both trailers, also for a success: the Erlang client matches exactly these, in this order.

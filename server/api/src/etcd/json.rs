@@ -22,7 +22,7 @@ use crate::serving::browser;
 /// Largest body: a request in base64, with room for the names of the fields of a long transaction.
 const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + limits::TXN_OPERATIONS * 192;
 /// Most objects and fields in a body. More would take many times their size once they are parsed.
-const BODY_VALUES: usize = 32 * limits::TXN_OPERATIONS;
+const MAX_BODY_VALUES: usize = 32 * limits::TXN_OPERATIONS;
 /// The metadata that carries a token: its header in etcd's JSON gateway, and its own name.
 const TOKEN_HEADERS: [(&str, &str); 2] = [
     ("grpc-metadata-authorization", "authorization"),
@@ -139,7 +139,7 @@ async fn collected(mut chunks: RequestStream) -> Result<Bytes, Status> {
             .filter(|byte| matches!(byte, b'{' | b'[' | b','))
             .count()
     };
-    if length > BODY_BYTES || (length > BODY_VALUES && values() > BODY_VALUES) {
+    if length > BODY_BYTES || (length > MAX_BODY_VALUES && values() > MAX_BODY_VALUES) {
         return Err(error::too_large());
     }
     Ok(body.freeze())

@@ -23,7 +23,7 @@ use crate::gateway::{GatewayError, Need, ReadNeed};
 /// A shorter TTL is raised, a longer one refused.
 const TTL_SECONDS: RangeInclusive<i64> = 2..=9_000_000_000;
 /// Renewals of one stream that may be in progress. A client renews all its leases on one stream.
-const RENEWALS: usize = 256;
+const MAX_OPEN_RENEWALS: usize = 256;
 /// Bytes of one entry in the list of leases, at most.
 const LISTED_BYTES: usize = 32;
 
@@ -80,7 +80,7 @@ pub(super) fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Result<Rep
         CallNeeds::Leader,
         renewals
             .map(|renewal| async { renewal?.await })
-            .buffered(RENEWALS),
+            .buffered(MAX_OPEN_RENEWALS),
     )
 }
 

@@ -33,10 +33,10 @@ const DEFAULT_TTL_MS: u64 = 60_000;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node tries to remove the key of a caller that has left, and how long an error waits
 /// for that.
-const REMOVAL_LIMIT: Duration = Duration::from_secs(600);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(600);
 const REMOVAL_WAIT: Duration = Duration::from_secs(1);
 /// How long a stopping node waits to learn whether a new caller is first. This wait and
-/// [`REMOVAL_WAIT`] must fit in `STOP_ETCD_CLIENTS`, or the caller's key stays in the queue.
+/// [`REMOVAL_WAIT`] must fit in `STOP_ETCD_WAIT`, or the caller's key stays in the queue.
 const FIRST_READ_WAIT: Duration = Duration::from_millis(500);
 
 /// A call that joins a queue.
@@ -217,7 +217,7 @@ async fn own_entry(
     let removed = async {
         if let Some(id) = unsettled {
             let settle = patiently(|| call.edge.settle(id.clone(), None, Routing::Forward));
-            let settled = tokio::time::timeout(REMOVAL_LIMIT, settle)
+            let settled = tokio::time::timeout(REMOVAL_TIMEOUT, settle)
                 .await
                 .ok()?
                 .ok()?;
@@ -234,7 +234,7 @@ async fn own_entry(
             return Some(());
         }
         tokio::time::timeout(
-            REMOVAL_LIMIT,
+            REMOVAL_TIMEOUT,
             patiently(|| async { removal.run().await.map_err(error::of_service) }),
         )
         .await

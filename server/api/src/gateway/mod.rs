@@ -146,7 +146,7 @@ impl Gateway {
             tokens_in_use: tokens_in_use::TokensInUse::default(),
             token_uses: token_uses::TokenUses::default(),
             admitted: OnceLock::new(),
-            record_questions: Semaphore::new(token_check::RECORD_QUESTIONS),
+            record_questions: Semaphore::new(token_check::MAX_RECORD_QUERIES),
             start_poller: Mutex::default(),
         });
         Self {

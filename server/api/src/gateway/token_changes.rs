@@ -23,10 +23,10 @@ use super::token_list::{is_revoked, list_of};
 use super::{Gateway, GatewayError, Need};
 
 /// The most recorded tokens of a cluster.
-const RECORDS: usize = 10_000;
+const MAX_RECORDS: usize = 10_000;
 /// How long a change waits for all members to apply it.
-const APPLIED_WITHIN: Duration = Duration::from_secs(2);
-const APPLIED_POLL: Duration = Duration::from_millis(25);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Why a token was not changed.
 #[derive(Debug, thiserror::Error)]
@@ -210,9 +210,9 @@ impl TokenChange<'_> {
                  get a new one with --replace"
             )));
         }
-        if old.is_none() && self.state.with_prefix(RECORD_KEYS).count() >= RECORDS {
+        if old.is_none() && self.state.with_prefix(RECORD_KEYS).count() >= MAX_RECORDS {
             return Err(invalid(format!(
-                "the cluster has {RECORDS} recorded tokens, which is the limit; delete some"
+                "the cluster has {MAX_RECORDS} recorded tokens, which is the limit; delete some"
             )));
         }
         let allow = match &old {
@@ -328,10 +328,10 @@ async fn wait_for_members(node: &Node, revision: u64) -> Vec<String> {
     loop {
         let mut members = node.cluster().await.members;
         members.retain(|it| it.status.as_ref().is_none_or(|it| it.revision < revision));
-        if members.is_empty() || clock::since(began) >= APPLIED_WITHIN {
+        if members.is_empty() || clock::since(began) >= APPLY_TIMEOUT {
             return members.into_iter().map(|it| it.address.node).collect();
         }
-        tokio::time::sleep(APPLIED_POLL).await;
+        tokio::time::sleep(APPLY_POLL_INTERVAL).await;
     }
 }
 

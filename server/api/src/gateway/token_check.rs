@@ -13,7 +13,7 @@ use conclave_shared::api::access::TokenClaims;
 use super::{Gateway, GatewayError, Need};
 
 /// How many questions about unknown records a node has open at its leader.
-pub(super) const RECORD_QUESTIONS: usize = 64;
+pub(super) const MAX_RECORD_QUERIES: usize = 64;
 const QUESTION_RETRY_MS: u64 = 100;
 
 /// The permission on which an open stream rests.

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// The most uses that a node keeps. The oldest is dropped first.
-const USES: usize = 16_384;
+const MAX_USES: usize = 16_384;
 
 /// Tokens that the list shows as one row.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ impl TokenUses {
         };
         let mut kept = self.0.lock();
         kept.uses.entry(used_token).or_insert(last).merge(last);
-        if kept.uses.len() > USES
+        if kept.uses.len() > MAX_USES
             && let Some((oldest, _)) = kept.uses.iter().min_by_key(|(_, it)| it.used)
         {
             let oldest = oldest.clone();
@@ -83,11 +83,11 @@ mod tests {
     fn a_full_table_drops_its_oldest_use_and_says_so() {
         let uses = TokenUses::default();
         let note = |at: u64| uses.note(&VerifiedToken::recorded(at.to_string(), String::new()), at);
-        (0..USES as u64).for_each(note);
+        (0..MAX_USES as u64).for_each(note);
         assert!(!uses.all().1);
-        note(USES as u64);
+        note(MAX_USES as u64);
         let (kept, has_dropped) = uses.all();
-        assert!(has_dropped && kept.len() == USES);
+        assert!(has_dropped && kept.len() == MAX_USES);
         assert!(kept.iter().all(|(token, _)| token.name != "0"));
     }
 }

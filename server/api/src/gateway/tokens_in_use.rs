@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::Gateway;
 
 /// Maximum number of names. The least recently used name is dropped first.
-const NAMES: usize = 4_096;
+const MAX_NAMES: usize = 4_096;
 const LOG_INTERVAL_S: u64 = 24 * 3_600;
 /// A name counts as in use for this long, which covers a job that runs once a day.
 const IN_USE_S: u64 = 25 * 3_600;
@@ -78,7 +78,7 @@ impl TokensInUse {
     /// Returns true if a log line is due: once a day, and when the warning time begins.
     fn record(&self, name: &str, expires: u64, now: u64) -> bool {
         let mut names = self.0.lock();
-        if names.len() >= NAMES
+        if names.len() >= MAX_NAMES
             && !names.contains_key(name)
             && let Some((oldest, _)) = names.iter().min_by_key(|(_, it)| it.used)
         {
@@ -140,10 +140,10 @@ mod tests {
     #[test]
     fn the_longest_unused_name_makes_room() {
         let tokens = TokensInUse::default();
-        for number in 0..=NAMES as u64 {
+        for number in 0..=MAX_NAMES as u64 {
             assert!(tokens.record(&number.to_string(), NEVER, NOW + number));
         }
         let names = tokens.0.lock();
-        assert_eq!((names.len(), names.contains_key("0")), (NAMES, false));
+        assert_eq!((names.len(), names.contains_key("0")), (MAX_NAMES, false));
     }
 }

@@ -20,7 +20,7 @@ use crate::http::routes::ROUTER;
 use crate::serving::{Edge, OpenClient};
 
 /// How often an open connection checks that its token is still valid.
-const RECHECK: Duration = Duration::from_secs(1);
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One client connection of a secured node.
 #[derive(Debug)]
@@ -142,7 +142,7 @@ impl SecuredClient {
     /// An idle connection stays open, because a proxy may be about to use it for another client.
     pub(crate) async fn token_ended(&self) {
         loop {
-            tokio::time::sleep(RECHECK).await;
+            tokio::time::sleep(TOKEN_CHECK_INTERVAL).await;
             let has_token = self.token.lock().last().is_some();
             let running = self.running_request.lock().upgrade().filter(|_| has_token);
             let error = running.and_then(|edge| edge.check_running_stream().err());

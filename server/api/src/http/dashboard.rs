@@ -189,7 +189,7 @@ impl Asset {
         let body = if known {
             Bytes::new()
         } else {
-            self.content(encoding)
+            self.encoded_body(encoding)
         };
         let mut response = Response::new(Body::from(body));
         if known {
@@ -237,7 +237,7 @@ impl Asset {
     }
 
     /// Returns the content in an encoding that this file has.
-    fn content(&self, encoding: Option<&str>) -> Bytes {
+    fn encoded_body(&self, encoding: Option<&str>) -> Bytes {
         let stored = match encoding {
             Some(BROTLI) => self.brotli,
             Some(_) => self.gzip,

@@ -42,7 +42,7 @@ const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 const ETAG: HeaderName = http::header::ETAG;
 
 /// Upper bound on the number of headers in one shared buffer.
-const SLOTS: usize = 16;
+const MAX_HEADERS: usize = 16;
 
 /// Sets the headers common to all reads and writes of the replicated state.
 pub(crate) fn put(headers: &mut HeaderMap, meta: &AnswerMeta) {
@@ -116,7 +116,7 @@ pub(crate) fn names_tag(headers: &HeaderMap, name: &HeaderName, tag: &str) -> bo
 
 fn write_meta(writer: &mut HeaderWriter, headers: &mut HeaderMap, meta: &AnswerMeta) {
     // Reserve once to avoid reallocations.
-    headers.reserve(SLOTS);
+    headers.reserve(MAX_HEADERS);
     headers.insert(CACHE_CONTROL, NO_STORE);
     headers.insert(CONSISTENCY, level(meta.level));
     headers.insert(KNOWN_LEADER, truth(meta.leader.is_some()));
@@ -191,7 +191,7 @@ const fn truth(is: bool) -> HeaderValue {
 /// Appends header values to one buffer, and slices it at the end.
 struct HeaderWriter {
     buffer: BytesMut,
-    slots: [Option<(HeaderName, Range<usize>)>; SLOTS],
+    slots: [Option<(HeaderName, Range<usize>)>; MAX_HEADERS],
     used: usize,
 }
 
@@ -199,7 +199,7 @@ impl HeaderWriter {
     fn new() -> Self {
         Self {
             buffer: BytesMut::with_capacity(256),
-            slots: [const { None }; SLOTS],
+            slots: [const { None }; MAX_HEADERS],
             used: 0,
         }
     }

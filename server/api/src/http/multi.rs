@@ -31,7 +31,7 @@ impl From<Error> for Failure {
             Error::Overloaded => Self::new(ErrorCode::Overloaded, text),
             Error::NotFound => Self::new(ErrorCode::KeyNotFound, text),
             Error::TooManyValues(values) => {
-                Self::too_large(text, multi::VALUES).with_count(values as u64)
+                Self::too_large(text, multi::MAX_VALUES).with_count(values as u64)
             }
         }
     }

@@ -33,7 +33,7 @@ const ACCEL: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// Size of one chunk passed to the connection, which buffers 16 chunks for a stalled client.
 const PIECE_BYTES: usize = 4 << 10;
 /// Batches of one stream that the connection may buffer. With two, a client that reads never waits.
-const BUFFERED_BATCHES: usize = 2;
+const MAX_BUFFERED_BATCHES: usize = 2;
 
 /// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix
 /// delete can be arbitrarily large.
@@ -45,7 +45,7 @@ const UNRESERVED_BYTES: usize = 64 << 10;
 /// They are held as read and as rendered, and base64 adds a third.
 const CHANGE_COPIES: usize = 3;
 /// Limits the threads that render such values, so that many streams cannot starve consensus.
-static RENDER_TURNS: Semaphore = Semaphore::const_new(4);
+static RENDER_PERMITS: Semaphore = Semaphore::const_new(4);
 
 /// Tells a client how long to wait before it reconnects, milliseconds.
 pub(crate) const RETRY: &[u8] = b"retry: 1000\n\n";
@@ -140,7 +140,7 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
         next: 0,
         large: None,
         share: None,
-        batch_slots: Arc::new(Semaphore::new(BUFFERED_BATCHES)),
+        batch_slots: Arc::new(Semaphore::new(MAX_BUFFERED_BATCHES)),
         batch_slot: None,
         out: BytesMut::from(RETRY),
     };
@@ -349,7 +349,7 @@ async fn run_rendering<S: EventFormat, T: Send + 'static>(
     if bytes <= UNRESERVED_BYTES {
         return Some(make(shape));
     }
-    let (turn, shape) = (RENDER_TURNS.acquire().await, shape.clone());
+    let (turn, shape) = (RENDER_PERMITS.acquire().await, shape.clone());
     let made = runtime::blocking(move || {
         let _turn = turn;
         make(&shape)

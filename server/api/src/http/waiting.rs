@@ -23,7 +23,7 @@ use crate::serving::Edge;
 
 const EVENT_STREAM: &str = "text/event-stream";
 /// While a leader is known, how long to wait for a possible error status before responding 200.
-const STATUS_WITHIN: Duration = Duration::from_secs(1);
+const STATUS_WAIT: Duration = Duration::from_secs(1);
 /// The refusals of a node that is stopping or has diverged, and of a stream that requires a leader.
 const TEMPORARY: [ErrorCode; 4] = [
     ErrorCode::Diverged,
@@ -67,7 +67,7 @@ impl WaitPolicy {
             return open.await;
         }
         let status_within = match edge.waits_for() {
-            None => STATUS_WITHIN,
+            None => STATUS_WAIT,
             Some(_) => Duration::ZERO,
         };
         let mut open: OpenFuture = Box::pin(open);

@@ -23,9 +23,9 @@ use super::state::{ChangeId, MultiChange, MultiState, Sibling, StateCopy};
 const FRAME_BYTES: usize = 256 << 10;
 /// How long a receiver must make no progress in another node's run before this node relays that
 /// run.
-const STILL: Duration = Duration::from_secs(1);
+const RELAY_DELAY: Duration = Duration::from_secs(1);
 /// Limit on the values of one key that a run's backlog may leave on the receiver.
-const PILE: u64 = 256;
+const MAX_BACKLOG_VALUES: u64 = 256;
 
 /// A message from the receiver of changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,10 +84,10 @@ fn last(of: &BTreeMap<u64, u64>, run: u64) -> u64 {
 }
 
 /// Returns whether the changes of a run, from `first` to number `top`, would leave the receiver
-/// with more than [`PILE`] values of one key. Runs are sent one by one, so a value that another run
+/// with more than [`MAX_BACKLOG_VALUES`] values of one key. Runs are sent one by one, so a value that another run
 /// has replaced stays until that run arrives, and each change costs time for all values of its key.
 fn piles_up(view: &MultiView, first: ChangeId, top: u64) -> bool {
-    if top - first.n < PILE {
+    if top - first.n < MAX_BACKLOG_VALUES {
         return false;
     }
     let mut added: HashMap<&str, u64> = HashMap::new();
@@ -98,7 +98,7 @@ fn piles_up(view: &MultiView, first: ChangeId, top: u64) -> bool {
         .any(|change| {
             let count = added.entry(&change.key).or_default();
             *count += 1;
-            *count > PILE
+            *count > MAX_BACKLOG_VALUES
         })
 }
 
@@ -175,7 +175,7 @@ impl Outbox {
         if *reported != known {
             (*reported, *since) = (known, now);
         }
-        now.saturating_duration_since(*since) >= STILL
+        now.saturating_duration_since(*since) >= RELAY_DELAY
     }
 }
 

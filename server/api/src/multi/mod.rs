@@ -27,7 +27,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use conclave_base::runtime::{self, clock};
 use conclave_core::metrics::Metrics;
-use conclave_core::raft::timeouts::STOP_MULTI;
+use conclave_core::raft::timeouts::STOP_MULTI_WAIT;
 use conclave_core::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::multi::MultiSummary;
@@ -40,26 +40,26 @@ pub use files::{FOLDER, copy_folder, restore_folder};
 pub(crate) use recent::MultiView;
 pub(crate) use reports::{PeerContact, SyncStatus};
 pub use state::MultiState;
-pub(crate) use state::{ChangeId, Content, MultiWrite, Sibling, VALUES, distinct};
+pub(crate) use state::{ChangeId, Content, MAX_VALUES, MultiWrite, Sibling, distinct};
 
 use reports::Reports;
 use state::{MultiChange, StateCopy, WriteRefusal};
 use writer::{ChangesJob, Job, MultiWriter, WriteJob};
 
 /// Limit of queued writes, KiB; further writes are refused.
-const WAITING_KIB: usize = 64 << 10;
+const MAX_QUEUED_KIB: usize = 64 << 10;
 /// Limit of queued changes from members, KiB; above it, their connections are not read.
-const RECEIVED_KIB: usize = 1 << 10;
+const MAX_RECEIVED_KIB: usize = 1 << 10;
 /// Maximum concurrent backups. Each one keeps an old state in memory.
-const BACKUPS: usize = 4;
+const MAX_BACKUPS: usize = 4;
 /// Most by which concurrent backups may differ. Together they then pin about one old state.
 const BACKUP_DIFFERENCE_BYTES: u64 = 16 << 20;
 /// Longest time that a request waits for the multi-master keys to become ready after a start.
-const OPENING: Duration = Duration::from_secs(3);
+const READY_WAIT: Duration = Duration::from_secs(3);
 /// Interval between free-space checks while the disk is full.
-const NO_ROOM: Duration = Duration::from_millis(500);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval for checking whether this node has caught up with the other members.
-const CATCH_UP_POLL: Duration = Duration::from_millis(50);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -78,7 +78,7 @@ pub enum Error {
     Overloaded,
     #[error("there is nothing to delete")]
     NotFound,
-    #[error("the key would have {0} conflicting values, above the limit of {limit}", limit = VALUES)]
+    #[error("the key would have {0} conflicting values, above the limit of {limit}", limit = MAX_VALUES)]
     TooManyValues(usize),
 }
 
@@ -191,8 +191,8 @@ impl Multi {
         Self(Arc::new(MultiInner {
             shown,
             jobs,
-            waiting: Arc::new(Semaphore::new(WAITING_KIB)),
-            received: Arc::new(Semaphore::new(RECEIVED_KIB)),
+            waiting: Arc::new(Semaphore::new(MAX_QUEUED_KIB)),
+            received: Arc::new(Semaphore::new(MAX_RECEIVED_KIB)),
             copying: Arc::new(Semaphore::new(1)),
             backups: Mutex::default(),
             reports: Mutex::default(),
@@ -215,7 +215,7 @@ impl Multi {
                 }
             }
         };
-        runtime::timeout(OPENING, opened)
+        runtime::timeout(READY_WAIT, opened)
             .await
             .unwrap_or(Err(Error::Starting))
     }
@@ -272,7 +272,7 @@ impl Multi {
         let mut running = self.0.backups.lock();
         running.retain(|it| it.strong_count() > 0);
         let is_far = |old: Arc<MultiState>| old.differs_by_over(&state, BACKUP_DIFFERENCE_BYTES);
-        if running.len() >= BACKUPS || running.iter().filter_map(Weak::upgrade).any(is_far) {
+        if running.len() >= MAX_BACKUPS || running.iter().filter_map(Weak::upgrade).any(is_far) {
             return Err(Error::Overloaded);
         }
         running.push(Arc::downgrade(&state));
@@ -295,7 +295,7 @@ impl Multi {
                 Ok(state) if reports.iter().all(|seen| state.covers(seen)) => return Ok(state),
                 _ => {}
             }
-            runtime::sleep(CATCH_UP_POLL).await;
+            runtime::sleep(CATCH_UP_POLL_INTERVAL).await;
         }
     }
 
@@ -382,7 +382,7 @@ impl Multi {
     /// a change cannot be applied.
     pub async fn take(&self, changes: Vec<Arc<MultiChange>>, failed: &CancellationToken) {
         let bytes = changes.iter().map(|change| change.bytes()).sum();
-        let kib = kib(bytes).min(RECEIVED_KIB as u32);
+        let kib = kib(bytes).min(MAX_RECEIVED_KIB as u32);
         let Ok(permit) = self.0.received.clone().acquire_many_owned(kib).await else {
             return;
         };
@@ -408,7 +408,7 @@ impl Multi {
             {
                 return admitted;
             }
-            runtime::sleep(NO_ROOM).await;
+            runtime::sleep(SPACE_CHECK_INTERVAL).await;
         }
     }
 
@@ -485,7 +485,7 @@ impl Multi {
                 runtime::sleep(Duration::from_millis(20)).await;
             }
         };
-        if runtime::timeout(STOP_MULTI, handed_on).await.is_err() {
+        if runtime::timeout(STOP_MULTI_WAIT, handed_on).await.is_err() {
             let unsent = self.sync_status().unsent;
             tracing::warn!(
                 "{unsent} multi-master changes are on this node only, not yet replicated"

@@ -13,22 +13,22 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const FORMAT: u8 = 1;
-const HEADER: usize = 12;
+const HEADER_BYTES: usize = 12;
 /// Maximum body size. Valid records are far smaller, so a larger length indicates corruption.
 const BODY_BYTES: usize = 256 << 20;
 
 pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
-    let mut record = vec![0; HEADER];
+    let mut record = vec![0; HEADER_BYTES];
     record.push(FORMAT);
     encoding::append(value, &mut record)?;
-    let body = &record[HEADER..];
+    let body = &record[HEADER_BYTES..];
     let length = u32::try_from(body.len())
         .map_err(io::Error::other)?
         .to_le_bytes();
     let sum = crc32fast::hash(body).to_le_bytes();
     record[..4].copy_from_slice(&length);
     record[4..8].copy_from_slice(&crc32fast::hash(&length).to_le_bytes());
-    record[8..HEADER].copy_from_slice(&sum);
+    record[8..HEADER_BYTES].copy_from_slice(&sum);
     Ok(record)
 }
 
@@ -48,11 +48,11 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, &'
     let (Some(length), Some(length_sum), Some(sum)) = (word(0), word(4), word(8)) else {
         return Ok(Decoded::CutOff);
     };
-    let end = HEADER + length as usize;
+    let end = HEADER_BYTES + length as usize;
     if crc32fast::hash(&bytes[..4]) != length_sum || end > BODY_BYTES {
         return Err("a record's length is wrong");
     }
-    let Some(body) = bytes.get(HEADER..end) else {
+    let Some(body) = bytes.get(HEADER_BYTES..end) else {
         return Ok(Decoded::CutOff);
     };
     match body.split_first() {
@@ -71,7 +71,7 @@ pub(super) fn read<T: DeserializeOwned>(
     buffer: &mut Vec<u8>,
 ) -> io::Result<Result<T, &'static str>> {
     buffer.clear();
-    input.take(HEADER as u64).read_to_end(buffer)?;
+    input.take(HEADER_BYTES as u64).read_to_end(buffer)?;
     // `decode` has checked the length if it only misses the body.
     if let (Ok(Decoded::CutOff), Some(length)) = (decode::<T>(buffer), buffer.first_chunk()) {
         let length = u32::from_le_bytes(*length);

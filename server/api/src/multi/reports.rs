@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use super::state::MultiState;
 
 /// Longest wait at startup for a member's first report.
-const FIRST_REPORT: Duration = Duration::from_secs(1);
+const FIRST_REPORT_WAIT: Duration = Duration::from_secs(1);
 /// A node that started with keys serves clients after this time, even if it is behind.
-const OPENING: Duration = Duration::from_secs(10);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member counts as reachable after a report, and how long this node counts as up to
 /// date after it last had all of the member's changes.
-pub(super) const RECENT: Duration = Duration::from_secs(3);
+pub(super) const MAX_REPORT_AGE: Duration = Duration::from_secs(3);
 
 /// The replication progress of one other member.
 #[derive(Debug, Default)]
@@ -123,12 +123,14 @@ impl Reports {
             ..SyncStatus::default()
         };
         for member in self.members.values_mut() {
-            let is_reachable = member.last_contact.is_some_and(|at| since(at) <= RECENT);
+            let is_reachable = member
+                .last_contact
+                .is_some_and(|at| since(at) <= MAX_REPORT_AGE);
             if is_reachable && state.covers(&member.seen) {
                 member.covered = Some(now);
             }
             sync_status.covered +=
-                usize::from(member.covered.is_some_and(|at| since(at) <= RECENT));
+                usize::from(member.covered.is_some_and(|at| since(at) <= MAX_REPORT_AGE));
             for (run, n) in &member.seen {
                 let most = most.entry(*run).or_default();
                 *most = (*most).max(*n);
@@ -163,9 +165,9 @@ impl Reports {
         let is_enough = |member: &PeerProgress| match &member.first {
             _ if member.has_ended || member.is_read_replica => true,
             Some(first) => state.covers(first),
-            None => time >= FIRST_REPORT,
+            None => time >= FIRST_REPORT_WAIT,
         };
-        self.had_keys && time >= OPENING || self.members.values().all(is_enough)
+        self.had_keys && time >= CATCH_UP_TIMEOUT || self.members.values().all(is_enough)
     }
 
     /// Returns whether any member has reported lately.
@@ -174,12 +176,12 @@ impl Reports {
             .members
             .values()
             .filter_map(|member| member.last_contact);
-        last_contact.any(|at| now.saturating_duration_since(at) <= RECENT)
+        last_contact.any(|at| now.saturating_duration_since(at) <= MAX_REPORT_AGE)
     }
 
     /// Returns the progress of each member that has reported lately, except read replicas.
     pub(super) fn recent(&self, now: Instant) -> Vec<BTreeMap<u64, u64>> {
-        let is_recent = |at| now.saturating_duration_since(at) <= RECENT;
+        let is_recent = |at| now.saturating_duration_since(at) <= MAX_REPORT_AGE;
         let members = self.members.values().filter(|it| !it.is_read_replica);
         let recent = members.filter(|it| it.last_contact.is_some_and(is_recent));
         recent.map(|member| member.seen.clone()).collect()

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
-pub(crate) const VALUES: usize = 16;
+pub(crate) const MAX_VALUES: usize = 16;
 
 /// The unique id of a change. A *run* is the sequence of changes that one node makes between two
 /// restarts; each run has a random id.
@@ -258,7 +258,7 @@ impl MultiState {
         };
         let stay = here.iter().filter(|value| !replaces.contains(&value.name));
         let values = stay.count() + 1;
-        if content.is_some() && values > VALUES {
+        if content.is_some() && values > MAX_VALUES {
             return Err(WriteRefusal::TooManyValues(values));
         }
         let newest = here.iter().map(|value| value.written_ms).max();
@@ -459,17 +459,20 @@ mod tests {
         put(&mut state, 1, "same", None, 1);
         put(&mut state, 2, "same", Some(Vec::new()), 2);
         assert_eq!((state.values("k").len(), state.conflicts()), (2, 0));
-        for n in 3..=VALUES as u64 {
+        for n in 3..=MAX_VALUES as u64 {
             put(&mut state, n, &n.to_string(), Some(Vec::new()), n);
         }
-        assert_eq!((state.values("k").len(), state.conflicts()), (VALUES, 1));
+        assert_eq!(
+            (state.values("k").len(), state.conflicts()),
+            (MAX_VALUES, 1)
+        );
         let write = MultiWrite {
             key: TextKey::try_from("k").unwrap(),
             context: Some(Vec::new()),
             content: Some(state.values("k")[0].content.clone()),
         };
         let refused = state.change(ChangeId { run: 7, n: 17 }, write, 1);
-        assert_eq!(refused, Err(WriteRefusal::TooManyValues(VALUES + 1)));
+        assert_eq!(refused, Err(WriteRefusal::TooManyValues(MAX_VALUES + 1)));
         put(&mut state, 17, "all", None, 1);
         assert_eq!((state.values("k").len(), state.conflicts()), (1, 0));
     }

@@ -20,11 +20,11 @@ use super::state::{MultiChange, MultiWrite, StateCopy, distinct};
 use super::{Error, Multi, MultiOutcome, MultiShared};
 
 /// Maximum number of jobs in one group.
-const GROUP: usize = 4_096;
+const MAX_GROUP_JOBS: usize = 4_096;
 /// Polling interval while a state file is being written.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Delay before retrying a failed state file.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Work queued for the writer thread.
 #[derive(Debug)]
@@ -151,13 +151,15 @@ impl MultiWriter {
     fn next_group(&mut self, jobs: &Receiver<Job>) -> Result<Vec<Job>, RecvTimeoutError> {
         let first = match self.waiting.pop_front_if(|_| self.merging.is_none()) {
             Some(job) => job,
-            None if self.saving.is_some() || self.merging.is_some() => jobs.recv_timeout(LOOK)?,
+            None if self.saving.is_some() || self.merging.is_some() => {
+                jobs.recv_timeout(POLL_INTERVAL)?
+            }
             None => jobs
                 .recv()
                 .map_err(|_ended| RecvTimeoutError::Disconnected)?,
         };
         let mut group = vec![first];
-        while group.len() < GROUP {
+        while group.len() < MAX_GROUP_JOBS {
             let next = self.waiting.pop_front_if(|_| self.merging.is_none());
             match next.or_else(|| jobs.try_recv().ok()) {
                 Some(job) => group.push(job),
@@ -352,7 +354,7 @@ impl MultiWriter {
                 false => self.failed = Some(clock::now()),
             }
         }
-        let is_due = self.failed.is_none_or(|at| clock::since(at) >= AGAIN);
+        let is_due = self.failed.is_none_or(|at| clock::since(at) >= RETRY_DELAY);
         match self.merging.is_some() && self.saving.is_none() && is_due {
             true => self.save(None),
             false => Ok(()),

@@ -25,10 +25,10 @@ use crate::serving::Edge;
 
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 /// Minimum time between two log lines for the same refusal.
-const REPEAT_AFTER: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of different callers, and of different writes, whose refusals are logged within
-/// [`REPEAT_AFTER`]. The metric counts all refusals.
-const REFUSALS: usize = 1_024;
+/// [`LOG_INTERVAL`]. The metric counts all refusals.
+const MAX_REFUSALS: usize = 1_024;
 /// A line shows this much of a path, a key or a header.
 const SHOWN_BYTES: usize = 300;
 /// The query parameters that say which key, prefix or lock a request is about.
@@ -56,12 +56,12 @@ impl RefusalLog {
 
 /// Returns false if the refusal was logged recently, or if too many others were.
 fn note_if_new<R: Eq + Hash>(logged: &mut HashMap<R, Instant>, refusal: R, now: Instant) -> bool {
-    let is_recent = |logged: &Instant| now.duration_since(*logged) < REPEAT_AFTER;
+    let is_recent = |logged: &Instant| now.duration_since(*logged) < LOG_INTERVAL;
     if logged.get(&refusal).is_some_and(is_recent) {
         return false;
     }
     logged.retain(|_, at| is_recent(at));
-    logged.len() < REFUSALS && logged.insert(refusal, now).is_none()
+    logged.len() < MAX_REFUSALS && logged.insert(refusal, now).is_none()
 }
 
 /// What the audit lines of one request show. It lasts as long as the request's stream, so it has
@@ -262,13 +262,13 @@ mod tests {
             )
         };
         let due = |now| {
-            (0..REFUSALS + 5)
+            (0..MAX_REFUSALS + 5)
                 .filter(|number| log.is_due(refusal(*number), None, now))
                 .count()
         };
-        assert_eq!(due(start), REFUSALS);
-        assert_eq!(due(start + REPEAT_AFTER / 2), 0);
-        assert_eq!(due(start + REPEAT_AFTER), REFUSALS);
+        assert_eq!(due(start), MAX_REFUSALS);
+        assert_eq!(due(start + LOG_INTERVAL / 2), 0);
+        assert_eq!(due(start + LOG_INTERVAL), MAX_REFUSALS);
     }
 
     #[test]
@@ -281,8 +281,8 @@ mod tests {
         };
         assert!(is_due("job", 0));
         assert!(!is_due("job", 0));
-        let due = (1..REFUSALS + 5).filter(|key| is_due("job", *key));
-        assert_eq!(due.count(), REFUSALS - 1);
+        let due = (1..MAX_REFUSALS + 5).filter(|key| is_due("job", *key));
+        assert_eq!(due.count(), MAX_REFUSALS - 1);
         assert!(is_due("other", 0));
     }
 

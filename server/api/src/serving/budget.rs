@@ -23,13 +23,13 @@ pub(crate) const SMALL_BYTES: usize = 16 << 10;
 /// Pages up to this size need none either: the socket's buffer takes them at once.
 const SMALL_PAGE_BYTES: usize = 64 << 10;
 /// A body is held this many times: as received, as parsed, in the log, and on its way to members.
-const COPIES: usize = 4;
+const BODY_COPIES: usize = 4;
 /// Calls of the etcd API in progress, streams aside. One connection can carry many, so the limit on
 /// connections does not bound their small bodies.
-const CALLS: usize = 4_096;
+const MAX_CALLS: usize = 4_096;
 const CALLS_PER_CONNECTION: usize = 1_024;
 /// Longest wait for a reservation.
-const WAIT: Duration = Duration::from_secs(20);
+const RESERVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// One page may be rendered at a time for each of this many bytes of the budget.
 const BYTES_PER_PAGE: usize = 16 << 20;
 
@@ -122,25 +122,27 @@ fn kib(bytes: usize) -> usize {
 }
 
 async fn within_wait<T>(wait: impl Future<Output = T>) -> Result<T, RequestRefusal> {
-    tokio::time::timeout(WAIT, wait).await.map_err(|_elapsed| {
-        RequestRefusal::new(
-            ErrorCode::Overloaded,
-            "other large requests fill this node's memory for requests",
-        )
-    })
+    tokio::time::timeout(RESERVE_TIMEOUT, wait)
+        .await
+        .map_err(|_elapsed| {
+            RequestRefusal::new(
+                ErrorCode::Overloaded,
+                "other large requests fill this node's memory for requests",
+            )
+        })
 }
 
 impl RequestBudget {
     /// Creates a budget of `bytes`, or of one request of the largest size if that is more.
     pub(crate) fn new(bytes: Option<u64>) -> Self {
         let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
-        let bytes = bytes.map(|bytes| bytes.max(COPIES * limits::BODY_BYTES));
+        let bytes = bytes.map(|bytes| bytes.max(BODY_COPIES * limits::BODY_BYTES));
         let all = bytes.unwrap_or(Semaphore::MAX_PERMITS);
         Self {
             kib: PermitPool::new(kib(all)),
             stream_kib: PermitPool::new(kib(all / 2)),
             pages: PermitPool::new(all / BYTES_PER_PAGE),
-            call_slots: PermitPool::new(CALLS),
+            call_slots: PermitPool::new(MAX_CALLS),
             backlog_bytes: Arc::new(Semaphore::new(all / 2)),
             bytes,
         }
@@ -229,9 +231,9 @@ impl RequestBudget {
     ///
     /// # Errors
     ///
-    /// 429 after [`WAIT`].
+    /// 429 after [`RESERVE_TIMEOUT`].
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, RequestRefusal> {
-        self.reserve_exactly(COPIES * bytes.min(limits::BODY_BYTES))
+        self.reserve_exactly(BODY_COPIES * bytes.min(limits::BODY_BYTES))
             .await
     }
 
@@ -275,9 +277,11 @@ impl BudgetShare {
 
     /// Returns the part that a request body of `bytes` does not need.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
-        self.bytes = self.bytes.min(COPIES * bytes);
+        self.bytes = self.bytes.min(BODY_COPIES * bytes);
         for permit in &mut self.permits {
-            let spare = permit.num_permits().saturating_sub(kib(COPIES * bytes));
+            let spare = permit
+                .num_permits()
+                .saturating_sub(kib(BODY_COPIES * bytes));
             drop(permit.split(spare));
         }
     }
@@ -293,7 +297,7 @@ impl BudgetShare {
                 &self.body
             }
         }
-        self.shrink_to(body.len() / COPIES);
+        self.shrink_to(body.len() / BODY_COPIES);
         Bytes::from_owner(HeldBytes { body, _share: self })
     }
 }
@@ -308,7 +312,11 @@ impl PageTurn {
         if page.len() <= SMALL_PAGE_BYTES {
             return Ok(page);
         }
-        Ok(self.budget.reserve(page.len() / COPIES).await?.hold(page))
+        Ok(self
+            .budget
+            .reserve(page.len() / BODY_COPIES)
+            .await?
+            .hold(page))
     }
 }
 

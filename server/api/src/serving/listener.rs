@@ -17,9 +17,9 @@ use super::threads::Threads;
 use crate::serving::Edge;
 
 /// Pause after an accept error that affects the whole process, such as too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Minimum interval between warnings of the same kind.
-const WARN_EVERY: Duration = Duration::from_secs(10);
+const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs `serve` on one of `threads` for each connection, until `stop`. Then waits for them to end.
 pub(crate) async fn accept_clients<Served: Future<Output = ()> + Send + 'static>(
@@ -80,7 +80,7 @@ impl HttpServer {
                 if warnings.may_warn_of_accept() {
                     tracing::warn!(%error, "cannot accept connections: {error}");
                 }
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 None
             }
         }
@@ -141,7 +141,7 @@ impl Warnings {
 
 pub(crate) fn is_due(last: &mut Option<Instant>) -> bool {
     let now = conclave_base::runtime::clock::now();
-    let due = last.is_none_or(|last| now.duration_since(last) >= WARN_EVERY);
+    let due = last.is_none_or(|last| now.duration_since(last) >= WARN_INTERVAL);
     if due {
         *last = Some(now);
     }

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use super::Edge;
 
 /// Each address is logged once in this period.
-const PERIOD: Duration = Duration::from_secs(3_600);
+const LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Maximum number of addresses logged in one period. The metrics count all clients.
-const ADDRESSES: usize = 4_096;
+const MAX_ADDRESSES: usize = 4_096;
 
 /// The addresses that were logged in the current period, and the start of that period. An open node
 /// keeps the public addresses that it refuses here.
@@ -27,11 +27,11 @@ pub(super) struct OpenClientLog(Mutex<(HashSet<IpAddr>, Option<Instant>)>);
 impl OpenClientLog {
     pub(super) fn is_due(&self, address: IpAddr, now: Instant) -> bool {
         let (logged, start) = &mut *self.0.lock();
-        if start.is_none_or(|start| now.duration_since(start) >= PERIOD) {
+        if start.is_none_or(|start| now.duration_since(start) >= LOG_INTERVAL) {
             logged.clear();
             *start = Some(now);
         }
-        logged.len() < ADDRESSES && logged.insert(address)
+        logged.len() < MAX_ADDRESSES && logged.insert(address)
     }
 }
 
@@ -79,7 +79,7 @@ mod tests {
                 .count()
         };
         assert_eq!(due(2, start), 2);
-        assert_eq!(due(3, start + PERIOD / 2), 1);
-        assert_eq!(due(10_000, start + PERIOD), ADDRESSES);
+        assert_eq!(due(3, start + LOG_INTERVAL / 2), 1);
+        assert_eq!(due(10_000, start + LOG_INTERVAL), MAX_ADDRESSES);
     }
 }

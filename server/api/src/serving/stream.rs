@@ -24,9 +24,9 @@ use tokio::time::{Instant, Sleep};
 
 use super::{Edge, TransferPace};
 
-/// Discarding unread input ends after a pause of this length, and at the latest after `LINGER`.
-const LINGER_PAUSE: Duration = Duration::from_secs(2);
-const LINGER: Duration = Duration::from_secs(30);
+/// Discarding unread input ends after a pause of this length, and at the latest after `LINGER_TIMEOUT`.
+const LINGER_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size limit for discarding unread input.
 const LINGER_BYTES: usize = 64 << 20;
 
@@ -176,7 +176,7 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
                 // There is no unread input, so closing causes no reset.
                 Poll::Pending if *thrown == 0 && !expects_input => break,
                 Poll::Pending => {
-                    let deadline = (*last_input + LINGER_PAUSE).min(*until);
+                    let deadline = (*last_input + LINGER_IDLE_TIMEOUT).min(*until);
                     return self.poll_timer(cx, deadline);
                 }
             }
@@ -252,7 +252,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
             self.ending = CloseState::Lingering {
                 thrown: 0,
                 last_input: now,
-                until: now + LINGER,
+                until: now + LINGER_TIMEOUT,
             };
         }
         ready!(self.poll_linger(cx));

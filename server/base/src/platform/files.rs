@@ -13,11 +13,11 @@ use std::time::Duration;
 pub use super::system::file_calls::*;
 
 /// The modes of a file and a folder that only their owner can use.
-pub const PRIVATE: u32 = 0o600;
-pub const PRIVATE_FOLDER: u32 = 0o700;
+pub const PRIVATE_FILE_MODE: u32 = 0o600;
+pub const PRIVATE_FOLDER_MODE: u32 = 0o700;
 /// A refused call is tried again for 2 s: a virus scanner or backup program may hold the file.
-const RETRIES: u32 = 100;
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const MAX_RETRIES: u32 = 100;
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// What operating systems and file managers add to a directory. Windows varies the case.
 const SYSTEM_NAMES: [&str; 18] = [
@@ -87,18 +87,18 @@ pub fn is_refused(error: &io::Error) -> bool {
 
 /// Repeats a call for up to 2 s while it is refused. Blocks.
 pub fn retry<T>(call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    repeat(RETRIES, call)
+    repeat(MAX_RETRIES, call)
 }
 
 /// As [`retry`], for a minute. For a step that can be neither skipped nor put off.
 pub fn retry_long<T>(call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-    repeat(30 * RETRIES, call)
+    repeat(30 * MAX_RETRIES, call)
 }
 
 fn repeat<T>(retries: u32, mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     for _ in 0..retries {
         match call() {
-            Err(error) if is_refused(&error) => std::thread::sleep(RETRY_PAUSE),
+            Err(error) if is_refused(&error) => std::thread::sleep(RETRY_DELAY),
             result => return result,
         }
     }

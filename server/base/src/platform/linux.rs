@@ -49,11 +49,11 @@ pub(super) fn socket_counts(local: SocketAddr, remote: SocketAddr) -> Option<Soc
     const INFO_BIT: u8 = 1 << (INFO - 1);
     /// The sizes of `struct nlmsghdr` and `struct inet_diag_msg`, and the offset of `idiag_wqueue`
     /// in the reply.
-    const HEADER: usize = 16;
-    const MESSAGE: usize = 72;
-    const WAITING: usize = HEADER + 60;
+    const HEADER_BYTES: usize = 16;
+    const MESSAGE_BYTES: usize = 72;
+    const WQUEUE_OFFSET: usize = HEADER_BYTES + 60;
     /// Offset of `tcpi_bytes_acked` in `struct tcp_info`.
-    const TAKEN: usize = 120;
+    const BYTES_ACKED_OFFSET: usize = 120;
 
     let family = match local.ip() {
         IpAddr::V4(_) => AddressFamily::INET,
@@ -67,7 +67,7 @@ pub(super) fn socket_counts(local: SocketAddr, remote: SocketAddr) -> Option<Soc
     body.extend(address(remote.ip()));
     body.extend([0; 4]); // on any interface
     body.extend([0xFF; 8]); // with any cookie
-    let mut request = Vec::from(u32::try_from(HEADER + body.len()).ok()?.to_ne_bytes());
+    let mut request = Vec::from(u32::try_from(HEADER_BYTES + body.len()).ok()?.to_ne_bytes());
     request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     request.extend(REQUEST.to_ne_bytes());
     request.extend([0; 8]);
@@ -86,13 +86,18 @@ pub(super) fn socket_counts(local: SocketAddr, remote: SocketAddr) -> Option<Soc
     if u16::from_ne_bytes(reply.get(4..6)?.try_into().ok()?) != SOCK_DIAG_BY_FAMILY {
         return None;
     }
-    let waiting = u32::from_ne_bytes(reply.get(WAITING..WAITING + 4)?.try_into().ok()?);
-    let mut attributes = reply.get(HEADER + MESSAGE..)?;
+    let waiting = u32::from_ne_bytes(
+        reply
+            .get(WQUEUE_OFFSET..WQUEUE_OFFSET + 4)?
+            .try_into()
+            .ok()?,
+    );
+    let mut attributes = reply.get(HEADER_BYTES + MESSAGE_BYTES..)?;
     loop {
         let (length, kind) = (attributes.get(..2)?, attributes.get(2..4)?);
         let length = usize::from(u16::from_ne_bytes(length.try_into().ok()?));
         if u16::from_ne_bytes(kind.try_into().ok()?) == INFO {
-            let taken = attributes.get(4 + TAKEN..4 + TAKEN + 8)?;
+            let taken = attributes.get(4 + BYTES_ACKED_OFFSET..4 + BYTES_ACKED_OFFSET + 8)?;
             let taken = u64::from_ne_bytes(taken.try_into().ok()?);
             return Some(SocketCounts { taken, waiting });
         }

@@ -55,7 +55,8 @@ pub(super) fn memory_file() -> io::Result<File> {
 }
 
 pub(super) fn private_file(content: &[u8]) -> io::Result<(std::path::PathBuf, Box<dyn Any>)> {
-    let mut file = tempfile::Builder::new().make(|path| files::create(path, files::PRIVATE))?;
+    let mut file =
+        tempfile::Builder::new().make(|path| files::create(path, files::PRIVATE_FILE_MODE))?;
     file.write_all(content)?;
     Ok((file.path().to_owned(), Box::new(file.into_temp_path())))
 }

@@ -17,11 +17,11 @@ use crate::runtime::clock;
 const MIN_TURNS: usize = 8;
 const MAX_TURNS: usize = 64;
 const TIME_PER_TURN: Duration = Duration::from_micros(100);
-/// A queue that was busy for `WORK` pauses, so that other threads get the core.
-const WORK: Duration = Duration::from_millis(2);
-const PAUSE: Duration = Duration::from_millis(1);
+/// A queue that was busy for `MAX_BUSY_TIME` pauses, so that other threads get the core.
+const MAX_BUSY_TIME: Duration = Duration::from_millis(2);
+const YIELD_TIME: Duration = Duration::from_millis(1);
 /// Each stream waits for one turn at most. Beyond this limit, a turn comes at once.
-const WAITING_TURNS: usize = 1 << 20;
+const MAX_WAITING_TURNS: usize = 1 << 20;
 
 thread_local! {
     static QUEUE: RefCell<Option<mpsc::Sender<oneshot::Sender<()>>>> = const { RefCell::new(None) };
@@ -40,7 +40,7 @@ impl BackgroundTurn {
             // A queue ends with its runtime, and tests start several on one thread.
             queue.take_if(|it| it.is_closed());
             let queue = queue.get_or_insert_with(|| {
-                let (queue, waiting) = mpsc::channel(WAITING_TURNS);
+                let (queue, waiting) = mpsc::channel(MAX_WAITING_TURNS);
                 super::detach(give_turns(waiting));
                 queue
             });
@@ -69,8 +69,8 @@ async fn give_turns(mut waiting: mpsc::Receiver<oneshot::Sender<()>>) {
         tokio::task::yield_now().await;
         turns = (clock::since(began).div_duration_f32(TIME_PER_TURN) as usize)
             .clamp(MIN_TURNS, MAX_TURNS);
-        if clock::since(since) >= WORK {
-            super::sleep(PAUSE).await;
+        if clock::since(since) >= MAX_BUSY_TIME {
+            super::sleep(YIELD_TIME).await;
         } else if !waiting.is_empty() {
             busy_since = Some(since);
         }

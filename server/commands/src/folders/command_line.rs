@@ -30,10 +30,10 @@ impl RepeatedFlags {
         revisions: &[u64],
         of_folders: Option<String>,
     ) -> Option<String> {
-        const LISTED_PARTS: usize = 20;
+        const MAX_LISTED_PARTS: usize = 20;
         let commands = revisions.iter().map(|it| self.rollback_revision(*it, true));
         of_folders
-            .filter(|_| revisions.len() > LISTED_PARTS)
+            .filter(|_| revisions.len() > MAX_LISTED_PARTS)
             .or_else(|| commands.reduce(|earlier, later| format!("{later} && {earlier}")))
     }
 

@@ -17,7 +17,7 @@ use crate::terminal::{Table, print_line, wall_time};
 use crate::{CommandResult, say};
 
 /// The number of keys that one line names.
-const NAMED_KEYS: usize = 5;
+const MAX_NAMED_KEYS: usize = 5;
 
 /// A page of `GET /api/history` that has only changes of keys.
 #[derive(Deserialize)]
@@ -48,7 +48,7 @@ impl FolderRevision {
             .strip_prefix(folder)
             .filter(|name| !name.is_empty());
         self.names.insert(name.unwrap_or(&change.key).to_owned());
-        if self.names.len() > NAMED_KEYS {
+        if self.names.len() > MAX_NAMED_KEYS {
             self.names.pop_last();
         }
     }

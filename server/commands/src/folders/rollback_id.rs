@@ -15,7 +15,7 @@ use crate::terminal::wall_time;
 use crate::tool::{Status, ToolError};
 
 /// The time allowed between the preview of a rollback and its write.
-const RUN_TIME: Duration = Duration::from_secs(20);
+const MAX_PREVIEW_AGE: Duration = Duration::from_secs(20);
 
 /// Judges `rollback FOLDER --to WHEN`.
 pub(super) async fn of_folder(
@@ -34,7 +34,7 @@ pub(super) async fn of_folder(
     if let Some(last) = last_change(cluster, folder, revision).await?
         && (last.revision == revision || flags.parts)
     {
-        let [earliest, latest] = [age.saturating_add(RUN_TIME), age]
+        let [earliest, latest] = [age.saturating_add(MAX_PREVIEW_AGE), age]
             .map(|age| last.wall_time_ms.saturating_sub(clock::millis(age)));
         let (first_to, differing) = since(&wall_time(latest)).await?;
         if differing.is_empty() {

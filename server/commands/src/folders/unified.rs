@@ -18,7 +18,7 @@ use crate::terminal::{escape_line, print, print_line};
 use crate::tool::ToolError;
 
 /// Time for finding the shortest diff of one value. After it, the diff is longer but still correct.
-const SEARCH_TIME: Duration = Duration::from_millis(500);
+const DIFF_TIMEOUT: Duration = Duration::from_millis(500);
 const CONTEXT_LINES: usize = 3;
 /// Has no line numbers, because a mask may stand for several lines. So `patch` cannot store a mask.
 const MASKED_HUNK_HEADER: &str = "@@ secrets are hidden; --show-secrets shows them @@";
@@ -102,7 +102,7 @@ impl DiffPrinter {
         // Only LF ends a line, as for `patch`. A CR is part of its line.
         let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_inclusive('\n')));
         let diff = TextDiff::configure()
-            .timeout(SEARCH_TIME)
+            .timeout(DIFF_TIMEOUT)
             .diff_slices(&old, &new);
         let mut out = String::new();
         for hunk in diff.grouped_ops(CONTEXT_LINES) {

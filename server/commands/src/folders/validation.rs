@@ -19,7 +19,7 @@ use crate::tool::{Status, ToolError};
 use crate::{key_name, say};
 
 /// Further broken files, and further warnings, are only counted.
-const SHOWN_FILES: usize = 10;
+const MAX_SHOWN_FILES: usize = 10;
 /// Endings of documents, which may quote a merge conflict.
 const DOCUMENTS: [&str; 7] = ["md", "markdown", "txt", "rst", "adoc", "patch", "diff"];
 
@@ -65,14 +65,14 @@ pub(super) fn check_syntax(plan: &Plan, folder: &str, directory: &Path) -> Resul
             Err(fault) => faults.push(about(fault)),
         }
     }
-    for doubt in doubts.iter().take(SHOWN_FILES) {
+    for doubt in doubts.iter().take(MAX_SHOWN_FILES) {
         say(&format!("warning: {doubt}"));
     }
-    if doubts.len() > SHOWN_FILES {
-        let further = doubts.len() - SHOWN_FILES;
+    if doubts.len() > MAX_SHOWN_FILES {
+        let further = doubts.len() - MAX_SHOWN_FILES;
         say(&format!("warning: further files with warnings: {further}"));
     }
-    for fault in faults.iter().take(SHOWN_FILES) {
+    for fault in faults.iter().take(MAX_SHOWN_FILES) {
         say(fault);
     }
     let (problem, files) = match faults.len() {
@@ -154,8 +154,12 @@ pub(super) async fn run_check(
         Some((name.to_vec(), Bytes::from(value.bytes)))
     });
     let temporary = std::env::temp_dir();
-    let directory = CandidateFiles::write(&temporary, &BTreeMap::from_iter(values), files::PRIVATE)
-        .map_err(|error| ToolError::writing(&temporary, &error))?;
+    let directory = CandidateFiles::write(
+        &temporary,
+        &BTreeMap::from_iter(values),
+        files::PRIVATE_FILE_MODE,
+    )
+    .map_err(|error| ToolError::writing(&temporary, &error))?;
     for entry in &plan.entries {
         let is_written = matches!(entry.action, PlanAction::Write(_)) && entry.after.is_some();
         let name = entry.key.strip_prefix(folder.as_bytes());

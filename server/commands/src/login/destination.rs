@@ -64,7 +64,7 @@ fn prepare_store(addresses: &str) -> Result<PathBuf, ToolError> {
     let folder = parent(&path);
     if !folder.is_dir() {
         let created = fs::create_dir_all(folder)
-            .and_then(|()| files::set_mode(folder, files::PRIVATE_FOLDER));
+            .and_then(|()| files::set_mode(folder, files::PRIVATE_FOLDER_MODE));
         created.map_err(|error| cannot_make(folder, &files::explain(folder, &error)))?;
     }
     for name in CREDENTIAL_VARIABLES {
@@ -79,7 +79,9 @@ fn prepare_store(addresses: &str) -> Result<PathBuf, ToolError> {
 
 /// Creates a private file beside `path`, which is deleted when it is dropped.
 fn unfinished(path: &Path) -> io::Result<tempfile::NamedTempFile> {
-    tempfile::Builder::new().make_in(parent(path), |name| files::create(name, files::PRIVATE))
+    tempfile::Builder::new().make_in(parent(path), |name| {
+        files::create(name, files::PRIVATE_FILE_MODE)
+    })
 }
 
 fn replace(path: &Path, token: &str) -> io::Result<()> {

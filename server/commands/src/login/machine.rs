@@ -31,7 +31,7 @@ use crate::tool::{Status, ToolError};
 /// Most bytes that are read from standard input, or from GitHub.
 const MAX_JWT_BYTES: usize = 1 << 20;
 /// Shortest and longest pause after a renewal has failed.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
 pub(super) enum JwtSource {
     File(PathBuf),
@@ -214,7 +214,7 @@ async fn renew_at_half_life(
     let mut lifetime = renew().await?;
     loop {
         let renewed_at = clock::now();
-        sleep((lifetime / 2).max(RETRY_PAUSES.0)).await;
+        sleep((lifetime / 2).max(RETRY_DELAYS.0)).await;
         lifetime = loop {
             let error = match renew().await {
                 Ok(lifetime) => break lifetime,
@@ -227,7 +227,7 @@ async fn renew_at_half_life(
             say(&format!(
                 "warning: cannot renew the token, and will try again: {error}"
             ));
-            sleep((lifetime / 10).clamp(RETRY_PAUSES.0, RETRY_PAUSES.1)).await;
+            sleep((lifetime / 10).clamp(RETRY_DELAYS.0, RETRY_DELAYS.1)).await;
         };
     }
 }

@@ -29,7 +29,7 @@ impl CandidateFiles {
     pub(crate) fn write(parent: &Path, keys: &MirrorFiles, mode: u32) -> io::Result<Self> {
         let parent = WorkFolder::create(parent, PREFIX)?;
         let path = parent.path().join("files");
-        files::create_folder(&path, files::PRIVATE_FOLDER)?;
+        files::create_folder(&path, files::PRIVATE_FOLDER_MODE)?;
         let mut names = BTreeSet::new();
         let (usable, mut unusable) = split_usable(keys);
         for (name, value) in usable {

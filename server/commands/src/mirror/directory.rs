@@ -22,9 +22,9 @@ const TREES: &str = ".conclave-mirror";
 const HANDLED: &str = "handled";
 /// A file that names the cluster and the folder that the present files are from.
 const ORIGIN: &str = "origin";
-/// A replaced tree stays this long for its readers, while it is among the newest [`KEPT_TREES`].
-const KEPT_FOR: Duration = Duration::from_secs(60);
-const KEPT_TREES: usize = 100;
+/// A replaced tree stays this long for its readers, while it is among the newest [`MAX_OLD_TREES`].
+const MAX_OLD_TREE_AGE: Duration = Duration::from_secs(60);
+const MAX_OLD_TREES: usize = 100;
 
 pub(super) struct MirrorDirectory {
     root: PathBuf,
@@ -52,10 +52,11 @@ impl MirrorDirectory {
             return Err(cannot_make(&trees, &error.to_string()));
         }
         let lock = trees.join("lock");
-        let lock = files::create(&lock, files::PRIVATE).or_else(|error| match error.kind() {
-            ErrorKind::AlreadyExists => File::options().write(true).open(&lock),
-            _ => Err(error),
-        });
+        let lock =
+            files::create(&lock, files::PRIVATE_FILE_MODE).or_else(|error| match error.kind() {
+                ErrorKind::AlreadyExists => File::options().write(true).open(&lock),
+                _ => Err(error),
+            });
         let lock = lock.map_err(cannot)?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
@@ -120,7 +121,7 @@ impl MirrorDirectory {
         drop(fs::remove_file(&path));
         let has_changed = self.swap(revision, files)?;
         self.origin = Some(origin.to_owned());
-        let file = files::create(&path, files::PRIVATE);
+        let file = files::create(&path, files::PRIVATE_FILE_MODE);
         if let Err(error) = file.and_then(|mut it| it.write_all(origin.as_bytes())) {
             // A missing or cut record only makes the next start keep the files.
             say(&format!("warning: {}", ToolError::writing(&path, &error)));
@@ -194,8 +195,8 @@ impl MirrorDirectory {
             .collect();
         replaced.sort_by_key(|(age, _)| *age);
         let kept = replaced
-            .partition_point(|(age, _)| *age < KEPT_FOR)
-            .min(KEPT_TREES);
+            .partition_point(|(age, _)| *age < MAX_OLD_TREE_AGE)
+            .min(MAX_OLD_TREES);
         self.new_trees = 0;
         self.removal.spawn_blocking(move || {
             for (_, tree) in &replaced[kept..] {
@@ -211,7 +212,7 @@ impl MirrorDirectory {
 
     /// Returns true if new trees must wait for [`Self::swept`], so that they do not pile up.
     pub(super) const fn is_sweep_behind(&self) -> bool {
-        self.new_trees >= KEPT_TREES
+        self.new_trees >= MAX_OLD_TREES
     }
 
     pub(super) async fn swept(&mut self) {

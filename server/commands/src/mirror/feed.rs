@@ -16,10 +16,10 @@ use crate::folders::read_folder;
 use crate::notices::Notices;
 use crate::say;
 use crate::tool::{Status, ToolError};
-use crate::watch::BURST;
+use crate::watch::BURST_TIMEOUTS;
 
 /// Pause before a failed read of the folder is repeated.
-const READ_PAUSE: Duration = Duration::from_secs(1);
+const READ_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Time for which a proxy is asked for a status that it does not pass on.
 const PROXY_WAIT: Duration = Duration::from_secs(1);
 /// Most reads of a folder while the cluster's id changes.
@@ -95,7 +95,7 @@ impl MirroredFolder {
                 Err(error) if error.status == Status::Unavailable => {
                     notices
                         .begin_trouble(&format!("cannot read the folder; still trying: {error}"));
-                    sleep(READ_PAUSE).await;
+                    sleep(READ_RETRY_DELAY).await;
                 }
                 result => return result.inspect(|_| notices.end_outage()),
             }
@@ -162,9 +162,10 @@ impl FolderFeed {
                 .map_err(|error| ToolError::system(io::Error::other(error)))??;
             return Err(ToolError::new(Status::Unavailable, "the watch has ended"));
         }
-        let burst =
-            async { while let Ok(Ok(())) = timeout(BURST.0, self.state.changed()).await {} };
-        drop(timeout(BURST.1, burst).await);
+        let burst = async {
+            while let Ok(Ok(())) = timeout(BURST_TIMEOUTS.0, self.state.changed()).await {}
+        };
+        drop(timeout(BURST_TIMEOUTS.1, burst).await);
         Ok(true)
     }
 
@@ -181,7 +182,7 @@ async fn stale_in_outage(
 ) -> Option<MirroredFolder> {
     let stale = stale?;
     loop {
-        sleep(READ_PAUSE).await;
+        sleep(READ_RETRY_DELAY).await;
         if notices.is_in_trouble()
             && let Some(state) = MirroredFolder::read_stale(&stale, folder).await
         {

@@ -24,7 +24,7 @@ pub(super) const LIST_EXTENSION: &str = "files";
 const MAX_FILE_SYNCS: usize = 64;
 const MAX_DIRECTORY_SYNCS: usize = 4_096;
 /// Most syncs that run at a time. The drive serves them with few flushes of its cache.
-const SYNC_THREADS: usize = 16;
+const MAX_SYNC_THREADS: usize = 16;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct FileTree(pub(super) PathBuf);
@@ -163,12 +163,12 @@ fn sync_each(paths: &[PathBuf]) -> io::Result<()> {
         part.iter()
             .try_for_each(|path| files::write_to_drive(&File::open(path)?))
     };
-    if paths.len() <= SYNC_THREADS {
+    if paths.len() <= MAX_SYNC_THREADS {
         return sync(paths);
     }
     thread::scope(|scope| {
         let mut threads = Vec::new();
-        for part in paths.chunks(paths.len().div_ceil(SYNC_THREADS)) {
+        for part in paths.chunks(paths.len().div_ceil(MAX_SYNC_THREADS)) {
             match thread::Builder::new().spawn_scoped(scope, move || sync(part)) {
                 Ok(thread) => threads.push(thread),
                 Err(_no_thread) => sync(part)?,

@@ -31,7 +31,7 @@ const START_WAIT: Duration = Duration::from_secs(3);
 /// Longest time that a signal to stop waits for the key's removal.
 const STOP_WAIT: Duration = Duration::from_secs(1);
 /// Pause after a failed attempt to store or remove the key.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Most earlier leases that are kept because the key may still be under one of them.
 const MAX_EARLIER_LEASES: usize = 8;
 
@@ -231,7 +231,7 @@ impl Registrar {
             let text = format!("cannot remove `{key}`; still trying: {error}");
             self.notices.begin_trouble(&text);
             has_waited = true;
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         if has_waited {
             self.notices.end_outage();
@@ -258,7 +258,7 @@ impl Registrar {
             if error.code() == Some("lease_gone") {
                 self.retire_lease();
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 

@@ -10,9 +10,9 @@ use crate::check::Check;
 use crate::say;
 
 /// Pause before each check until the first success.
-const STARTING_PAUSE: Duration = Duration::from_millis(250);
+const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Pause before each later check.
-const CHECK_PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Failures in a row that remove the key.
 const MAX_FAILURES: usize = 3;
 
@@ -32,12 +32,15 @@ pub(crate) struct ServiceCheck {
 impl ServiceCheck {
     /// Returns after the first success. The first failure is reported, because it may be a wrong check.
     pub(super) async fn until_started(&self) {
-        let Err(failure) = self.run_after(STARTING_PAUSE, CheckOutput::Shown).await else {
+        let Err(failure) = self
+            .run_after(STARTUP_CHECK_INTERVAL, CheckOutput::Shown)
+            .await
+        else {
             return;
         };
         let key = &self.key;
         say(&format!("{failure}; `{key}` is stored once it succeeds"));
-        self.until_success(STARTING_PAUSE).await;
+        self.until_success(STARTUP_CHECK_INTERVAL).await;
         say(&format!("the check has succeeded; storing `{key}`"));
     }
 
@@ -51,7 +54,7 @@ impl ServiceCheck {
             } else {
                 CheckOutput::Hidden
             };
-            match self.run_after(CHECK_PAUSE, output).await {
+            match self.run_after(CHECK_INTERVAL, output).await {
                 Ok(()) => failures = 0,
                 Err(failure) if is_last => {
                     let key = &self.key;
@@ -66,7 +69,7 @@ impl ServiceCheck {
 
     /// Returns after the next success.
     pub(super) async fn until_healthy(&self) {
-        self.until_success(CHECK_PAUSE).await;
+        self.until_success(CHECK_INTERVAL).await;
     }
 
     async fn until_success(&self, pause: Duration) {

@@ -13,13 +13,13 @@ use crate::key_name;
 /// Largest source file, and most bytes of all names and values. A plan is made in memory.
 pub(super) const SOURCE_BYTES: usize = 512 << 20;
 /// Most keys of a source, and most entries of a directory.
-pub(super) const SOURCE_KEYS: usize = 1_000_000;
+pub(super) const MAX_SOURCE_KEYS: usize = 1_000_000;
 /// The free memory is checked each time that the names and values have grown by this much.
 const MEMORY_STEP_BYTES: usize = 8 << 20;
 /// It is also checked after this many keys, because each has an overhead.
 const MEMORY_STEP_KEYS: usize = 1 << 16;
 /// Further warnings are only counted.
-const SHOWN_WARNINGS: usize = 10;
+const MAX_SHOWN_WARNINGS: usize = 10;
 
 pub(super) fn too_large() -> String {
     "a source may have 512 MiB and 1,000,000 keys; split it by folder".to_owned()
@@ -183,7 +183,7 @@ impl<'a> KeyCollector<'a> {
             "has a content type that is not valid"
         } else if self.keys.contains_key(&key) {
             "is given twice"
-        } else if self.bytes > SOURCE_BYTES || self.keys.len() == SOURCE_KEYS {
+        } else if self.bytes > SOURCE_BYTES || self.keys.len() == MAX_SOURCE_KEYS {
             return Err(SourceError::Other(too_large()));
         } else {
             self.keys.insert(key, value);
@@ -196,7 +196,7 @@ impl<'a> KeyCollector<'a> {
     }
 
     pub(super) fn warn(&mut self, warning: impl FnOnce() -> String) {
-        if self.warnings.len() < SHOWN_WARNINGS {
+        if self.warnings.len() < MAX_SHOWN_WARNINGS {
             self.warnings.push(warning());
         } else {
             self.further_warnings += 1;

@@ -8,7 +8,7 @@ use conclave_base::platform::files;
 use conclave_shared::limits;
 use walkdir::{DirEntry, WalkDir};
 
-use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
+use super::collector::{KeyCollector, MAX_SOURCE_KEYS, too_large};
 use super::ignored::{GIT, IgnoredPaths};
 use super::{SourceValue, invalid};
 use crate::tool::{Status, ToolError};
@@ -32,7 +32,7 @@ pub(super) fn read(path: &Path, keys: &mut KeyCollector<'_>) -> Result<(), ToolE
         let Some(entry) = walk.next() else {
             break;
         };
-        if count == SOURCE_KEYS {
+        if count == MAX_SOURCE_KEYS {
             return Err(invalid(path, &too_large()));
         }
         let entry = match entry {

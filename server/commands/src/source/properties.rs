@@ -8,7 +8,7 @@ use conclave_shared::limits;
 use encoding_rs::UTF_8;
 use java_properties::{LineContent, PropertiesIter};
 
-use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
+use super::collector::{KeyCollector, MAX_SOURCE_KEYS, too_large};
 use super::error::SourceError;
 use super::{SourceValue, at_line};
 
@@ -117,7 +117,7 @@ fn prepare(text: &str) -> Result<(String, DocumentFinder), String> {
         let line = line.trim_ascii_start();
         if entry_bytes > 0 || !line.starts_with(['#', '!']) {
             entries += usize::from(entry_bytes == 0 && !line.is_empty());
-            if entries > SOURCE_KEYS {
+            if entries > MAX_SOURCE_KEYS {
                 return Err(at_line(number, &too_large()));
             }
             entry_bytes += line.len();

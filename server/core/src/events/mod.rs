@@ -58,10 +58,10 @@ use subscriptions::WatchIndex;
 /// Maximum size of the changes included in a snapshot, in bytes.
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
 /// Longest time that log replay waits to keep the ring within its usual limits.
-const ARCHIVE_PAUSE: Duration = Duration::from_millis(500);
+const ARCHIVE_WAIT: Duration = Duration::from_millis(500);
 const ARCHIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum concurrent archive reads; further readers wait.
-const ARCHIVE_READS: usize = 4;
+const MAX_ARCHIVE_READS: usize = 4;
 
 /// Keeps the changes that the ring evicts.
 pub trait Archive: Send + Sync {
@@ -169,7 +169,7 @@ struct Reads(Arc<Semaphore>);
 
 impl Default for Reads {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(ARCHIVE_READS)))
+        Self(Arc::new(Semaphore::new(MAX_ARCHIVE_READS)))
     }
 }
 
@@ -242,7 +242,7 @@ impl Events {
     /// Waits until the ring is within its usual limits. Returns false after a short timeout.
     pub(crate) async fn pause_for_archive(&self) -> bool {
         let room = self.wait_while(Ring::is_above_limits);
-        runtime::timeout(ARCHIVE_PAUSE, room).await.is_ok()
+        runtime::timeout(ARCHIVE_WAIT, room).await.is_ok()
     }
 
     /// Waits until the archive has every change up to a log index, or is disabled.

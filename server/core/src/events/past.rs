@@ -31,7 +31,7 @@ const WINDOW_KEYS: [usize; 2] = if cfg!(test) {
 const WINDOW_BYTES_PER_KEY: usize = 128;
 
 /// Listings whose last count is kept.
-const KEPT_COUNTS: usize = 16;
+const MAX_CACHED_COUNTS: usize = 16;
 
 /// The number of keys that a range had at a past revision. etcd's API counts the rest of the range for
 /// each page, and the next page can subtract from that instead of counting again.
@@ -441,7 +441,7 @@ impl KeySource for PastKeys<'_> {
         let is_final = revision < self.state.revision() && self.failure.borrow().is_none();
         if is_final && keys > WINDOW_KEYS[0] as u64 {
             let mut counts = self.counts.lock();
-            counts.truncate(KEPT_COUNTS - 1);
+            counts.truncate(MAX_CACHED_COUNTS - 1);
             counts.push_front(PastCount {
                 revision,
                 range,

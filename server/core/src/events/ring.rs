@@ -10,13 +10,13 @@ use conclave_state::{Change, ChangeSet};
 use super::{AgeClock, Filter, NameRange};
 
 /// Size limit of the ring, bytes; the newest entry always stays.
-const BYTES: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 /// Maximum number of entries in the ring.
-const ENTRIES: usize = 16_384;
+const MAX_ENTRIES: usize = 16_384;
 /// Ring size in bytes above which the state machine waits for the archive.
 const OVERFULL_BYTES: usize = 64 << 20;
 /// An entry with more changes is searched in the order of their names.
-const SCANNED_CHANGES: usize = 16;
+const MAX_SCANNED_CHANGES: usize = 16;
 
 /// The wire formats of an entry. Streams that use the same format share the encoded bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl RingEntry {
     ) -> impl Iterator<Item = (usize, &'a Change)> {
         let changes = &self.set.changes;
         let name = |position: &u32| changes[*position as usize].name();
-        let (scanned, found) = if changes.len() <= SCANNED_CHANGES {
+        let (scanned, found) = if changes.len() <= MAX_SCANNED_CHANGES {
             (&changes[..], &[][..])
         } else {
             let sorted = self.by_name.get_or_init(|| {
@@ -157,7 +157,7 @@ pub(super) struct Ring {
 
 impl Default for Ring {
     fn default() -> Self {
-        Self::keeping(ENTRIES)
+        Self::keeping(MAX_ENTRIES)
     }
 }
 
@@ -219,7 +219,7 @@ impl Ring {
 
     pub(super) fn is_above_limits(&self) -> bool {
         // Renderings are not counted; each is at most a few times the size of its entry.
-        self.entries.len() > 1 && (self.bytes > BYTES || self.entries.len() > self.most)
+        self.entries.len() > 1 && (self.bytes > MAX_BYTES || self.entries.len() > self.most)
     }
 
     /// Returns whether the state machine must wait for the archive. An oversized entry causes no

@@ -12,9 +12,9 @@ use super::ring::Ring;
 use super::{Archive, Events, Filter, RingEntry, Selection};
 
 /// Scanning more entries of the ring costs more than a look-up in the archive.
-const SCANNED_ENTRIES: usize = 1_024;
+const MAX_SCANNED_ENTRIES: usize = 1_024;
 /// A reader that is further behind stays in the ring while it finds a match among this many entries.
-const PROBED_ENTRIES: usize = 64;
+const MAX_PROBED_ENTRIES: usize = 64;
 
 /// Why changes cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -115,11 +115,11 @@ impl Events {
         }
         let is_far = self.is_archive_faster(ring, search.after, search.upto);
         let mut entries = ring.since(search.after);
-        for (examined, entry) in (1..=SCANNED_ENTRIES).zip(entries.by_ref()) {
+        for (examined, entry) in (1..=MAX_SCANNED_ENTRIES).zip(entries.by_ref()) {
             if !search.examine(entry)? {
                 return Ok(true);
             }
-            if is_far && examined >= PROBED_ENTRIES * (search.found.len() + 1) {
+            if is_far && examined >= MAX_PROBED_ENTRIES * (search.found.len() + 1) {
                 break;
             }
         }
@@ -131,9 +131,9 @@ impl Events {
 
     /// Returns true if the archive has many of the ring's entries between two revisions.
     pub(super) fn is_archive_faster(&self, ring: &Ring, after: u64, upto: u64) -> bool {
-        upto.saturating_sub(after) > SCANNED_ENTRIES as u64
+        upto.saturating_sub(after) > MAX_SCANNED_ENTRIES as u64
             && self.archive_after(after).is_some_and(|(_, taken)| {
-                ring.since(after).len() > ring.since(upto.min(taken)).len() + SCANNED_ENTRIES
+                ring.since(after).len() > ring.since(upto.min(taken)).len() + MAX_SCANNED_ENTRIES
             })
     }
 

@@ -12,7 +12,7 @@ use super::ChangeSearch;
 use super::ring::{FORMS, Rendering, RingEntry};
 
 /// Number of selections cached for other readers.
-const KEPT: usize = 16;
+const MAX_SELECTIONS: usize = 16;
 /// Larger selections are not cached.
 const KEPT_BYTES: usize = 64 << 10;
 
@@ -99,7 +99,7 @@ impl Selections {
         let bytes: usize = selection.entries().iter().map(|entry| entry.bytes()).sum();
         let selection = Arc::new(selection);
         if (1..=KEPT_BYTES).contains(&bytes) {
-            if self.0.len() >= KEPT {
+            if self.0.len() >= MAX_SELECTIONS {
                 self.0.pop_front();
             }
             self.0.push_back(selection.clone());

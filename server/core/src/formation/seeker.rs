@@ -16,11 +16,11 @@ use crate::raft::{ClusterId, Member, NodeId};
 
 /// A pledge counts for only this long after the last contact with its sender, so that the new
 /// cluster starts with a live quorum.
-const FRESH: Duration = Duration::from_secs(3);
+const MAX_PLEDGE_AGE: Duration = Duration::from_secs(3);
 /// Raft id of the first founder. The other founders get consecutive ids.
 const FIRST_ID: NodeId = 1;
 /// Maximum number of pledges tracked.
-const PLEDGES: usize = 256;
+const MAX_PLEDGES: usize = 256;
 
 /// Storage for the bootstrap state. The state is durable once `keep` returns `Ok`.
 pub trait PledgeStore: Send {
@@ -201,7 +201,7 @@ impl<L: PledgeStore> Seeker<L> {
         }
         self.held
             .retain(|id, held| *id == question.from || !same(&held.member));
-        if self.held.len() < PLEDGES {
+        if self.held.len() < MAX_PLEDGES {
             let held = ReceivedPledge {
                 member: member.clone(),
                 last_contact: now,
@@ -421,7 +421,9 @@ impl<L: PledgeStore> Seeker<L> {
     fn fresh(&self, now: Instant) -> impl Iterator<Item = (DirectoryId, &Member)> {
         self.held
             .iter()
-            .filter(move |(_, held)| now.saturating_duration_since(held.last_contact) < FRESH)
+            .filter(move |(_, held)| {
+                now.saturating_duration_since(held.last_contact) < MAX_PLEDGE_AGE
+            })
             .map(|(id, held)| (*id, &held.member))
     }
 

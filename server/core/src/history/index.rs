@@ -30,7 +30,7 @@ pub(super) enum Index {
 }
 
 /// Longest wait for sled to unlock a directory that was just closed.
-const LOCKED_FOR: Duration = Duration::from_secs(5);
+const UNLOCK_WAIT: Duration = Duration::from_secs(5);
 
 /// A name with its value.
 type IndexPair = (Vec<u8>, Vec<u8>);
@@ -104,7 +104,7 @@ impl Index {
             .path(path)
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(None);
-        let deadline = clock::now() + LOCKED_FOR;
+        let deadline = clock::now() + UNLOCK_WAIT;
         let db = loop {
             match config.open() {
                 // A background thread of sled may hold the lock briefly after the last handle is
@@ -113,7 +113,7 @@ impl Index {
                     if clock::now() > deadline {
                         return Err(io::Error::new(io::ErrorKind::ResourceBusy, error));
                     }
-                    std::thread::sleep(LOCKED_FOR / 100);
+                    std::thread::sleep(UNLOCK_WAIT / 100);
                 }
                 opened => break Arc::new(opened.map_err(failed)?),
             }

@@ -62,26 +62,26 @@ use writer::PageWriter;
 const PULL_BYTES: usize = 1 << 20;
 /// Pause between reads of the ring, so that a busy node packs changes in batches. There is no
 /// pause after a large batch.
-const GATHER: Duration = Duration::from_millis(20);
+const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// The pause after a batch below `QUIET_BYTES`. Waking a thread costs more than packing so little.
 /// A reader of the history ends this pause.
-const QUIET_GATHER: Duration = Duration::from_millis(100);
+const QUIET_BATCH_DELAY: Duration = Duration::from_millis(100);
 const QUIET_BYTES: usize = 16 << 10;
 /// Longest time without a change until pages are trimmed by their age.
-const IDLE: Duration = Duration::from_secs(5);
+const IDLE_TRIM_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between free-space checks while older revisions depend on them.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
-const ROOM: Duration = Duration::from_millis(100);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for syncing or closing sled.
-const PATIENCE: Duration = Duration::from_secs(30);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size limit of an in-memory history, bytes.
 const MEMORY_BYTES: u64 = 64 << 20;
 /// Usual segment size, bytes. It shrinks for a small history, and grows for a large one to bound
 /// the open files.
 const SEGMENT_BYTES: u64 = 16 << 20;
-const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
-const SEGMENTS: u64 = 64;
+const MIN_SEGMENT_BYTES: u64 = 64 << 10;
+const MAX_SEGMENTS: u64 = 64;
 const PAGES_PER_AGE: u32 = 64;
 
 /// Retention limits. The oldest pages are trimmed while any limit is exceeded.
@@ -113,8 +113,8 @@ impl Limits {
     }
 
     fn segment_bytes(&self) -> u64 {
-        let usual = (self.bytes / 8).clamp(LEAST_SEGMENT_BYTES, SEGMENT_BYTES);
-        usual.max(self.bytes / SEGMENTS)
+        let usual = (self.bytes / 8).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
+        usual.max(self.bytes / MAX_SEGMENTS)
     }
 }
 
@@ -225,7 +225,11 @@ impl History {
     ) -> runtime::Task {
         events.attach(Arc::new(self.clone()));
         events.limit_age(self.0.limits.age);
-        let idle = self.0.limits.page_span().clamp(DISK_CHECK_INTERVAL, IDLE);
+        let idle = self
+            .0
+            .limits
+            .page_span()
+            .clamp(DISK_CHECK_INTERVAL, IDLE_TRIM_INTERVAL);
         let history = self.clone();
         runtime::spawn(async move {
             let mut left = TrimBacklog::Some;
@@ -235,13 +239,13 @@ impl History {
                     drop(runtime::blocking(move || inner.free_space()).await);
                     events.make_room();
                     left = TrimBacklog::Some;
-                    runtime::sleep(ROOM).await;
+                    runtime::sleep(SPACE_CHECK_INTERVAL).await;
                     continue;
                 }
                 let patience = match left {
                     TrimBacklog::Nothing => idle,
                     TrimBacklog::WhenDiskFills => DISK_CHECK_INTERVAL,
-                    TrimBacklog::Some => GATHER,
+                    TrimBacklog::Some => BATCH_DELAY,
                 };
                 let changes = events.wait_after(taken, PULL_BYTES);
                 let pulled = runtime::timeout(patience, changes).await;
@@ -272,9 +276,9 @@ impl History {
                 let has_all = history.taken() >= Some(events.last_change());
                 if bytes < QUIET_BYTES && has_all && left != TrimBacklog::Some {
                     let (Ok(()) | Err(runtime::Elapsed)) =
-                        runtime::timeout(QUIET_GATHER, history.0.awaited.notified()).await;
+                        runtime::timeout(QUIET_BATCH_DELAY, history.0.awaited.notified()).await;
                 } else if !is_behind {
-                    runtime::sleep(GATHER).await;
+                    runtime::sleep(BATCH_DELAY).await;
                 }
             }
             history.close().await;
@@ -285,7 +289,7 @@ impl History {
     /// have stopped.
     pub async fn close(&self) {
         let inner = self.0.clone();
-        let close = move || within(PATIENCE, move || inner.close());
+        let close = move || within(SYNC_TIMEOUT, move || inner.close());
         match runtime::blocking(close).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) | Err(error) => tracing::warn!("cannot close history: {error}"),
@@ -363,7 +367,7 @@ impl Archive for History {
             return Ok(());
         }
         let inner = self.0.clone();
-        within(PATIENCE, move || inner.sync())
+        within(SYNC_TIMEOUT, move || inner.sync())
     }
 
     fn hide_erased(&self, revision: u64) {
@@ -376,7 +380,7 @@ impl Archive for History {
             return Err(io::Error::other("history is disabled; restart the node"));
         }
         let inner = self.0.clone();
-        within(PATIENCE, move || inner.delete_erased()).inspect_err(|error| {
+        within(SYNC_TIMEOUT, move || inner.delete_erased()).inspect_err(|error| {
             if error.kind() == io::ErrorKind::TimedOut {
                 self.give_up(&error.to_string());
             }

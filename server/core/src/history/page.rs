@@ -35,10 +35,10 @@ pub(super) const BODY_BYTES: usize = 16 << 10;
 const RECORD_BYTES: usize = 16 + 60 + 4;
 /// Size of the largest change set that history stores, in bytes. One command may delete 10,000 keys
 /// with values of any size.
-pub(super) const LONGEST_SET: usize = 256 << 20;
+pub(super) const MAX_SET_BYTES: usize = 256 << 20;
 /// Maximum body size. Fits the largest change set, whose encoding is smaller than its size in
 /// memory.
-const LONGEST_BODY: u32 = 1 << 30;
+const MAX_BODY_BYTES: u32 = 1 << 30;
 
 pub(super) const META: &[u8] = b"m";
 pub(super) const META_FLOOR: &[u8] = b"mf";
@@ -203,7 +203,7 @@ impl PageRecord {
             },
             crc: short(3),
         };
-        match stored.header.body <= LONGEST_BODY {
+        match stored.header.body <= MAX_BODY_BYTES {
             true => Ok(stored),
             false => Err(damaged(format!("the header of page {first} is damaged"))),
         }

@@ -16,9 +16,9 @@ use crate::events::{ChangeKind, MissingChanges, NameRange, RingEntry};
 /// Maximum total size of the values in one response. A single version may exceed it.
 const ANSWER_BYTES: usize = 8 << 20;
 /// Maximum pages read by one query. With the default retention limits, history has fewer pages.
-pub(super) const PAGES: u32 = 512 << 10;
+pub(super) const MAX_QUERY_PAGES: u32 = 512 << 10;
 /// A value that is more pages back in its key's chain is looked up in the name index.
-const CHAIN_PAGES: u32 = 4;
+const MAX_CHAIN_PAGES: u32 = 4;
 
 /// Why a history query failed.
 #[derive(Debug, thiserror::Error)]
@@ -97,7 +97,7 @@ impl History {
         most: usize,
     ) -> Result<Versions, HistoryError> {
         let ask = |walk: &mut Walk<'_>| walk.versions(current, before, most);
-        self.0.walk((key, PAGES), ask)
+        self.0.walk((key, MAX_QUERY_PAGES), ask)
     }
 
     /// Returns a key's record as of `revision`. `current` is its record at that or a later archived
@@ -113,7 +113,7 @@ impl History {
         revision: u64,
     ) -> Result<Option<Arc<Record>>, HistoryError> {
         let ask = |walk: &mut Walk<'_>| walk.value_at(current, revision);
-        match self.0.walk((key, CHAIN_PAGES), ask) {
+        match self.0.walk((key, MAX_CHAIN_PAGES), ask) {
             Err(HistoryError::TooFar { .. }) => {
                 self.0
                     .replaced_value(key, revision)
@@ -133,7 +133,8 @@ impl History {
     ///
     /// `Gone`, `TooFar`, or `Failed`.
     pub(crate) fn revision_at(&self, wall_ms: u64) -> Result<u64, HistoryError> {
-        self.0.walk((&[], PAGES), |walk| walk.revision_at(wall_ms))
+        self.0
+            .walk((&[], MAX_QUERY_PAGES), |walk| walk.revision_at(wall_ms))
     }
 }
 
@@ -249,7 +250,7 @@ impl Walk<'_> {
             };
             position = step.older();
             if step.version.revision >= before {
-                if self.read > CHAIN_PAGES {
+                if self.read > MAX_CHAIN_PAGES {
                     position = self.seek_before(before)?;
                 }
                 continue;

@@ -22,7 +22,7 @@ pub(super) const DAMAGED_MARKER: &str = "damaged";
 const IN_USE: &str = "in-use";
 /// Number of newest pages verified at startup. Damage in older pages is detected when they are
 /// read.
-const CHECKED: usize = 256;
+const CHECKED_PAGES: usize = 256;
 
 /// The state recovered from a store at startup.
 #[derive(Debug, Default)]
@@ -252,7 +252,7 @@ fn cut(store: &Store) -> io::Result<u64> {
 /// Checks that the newest pages are intact and contiguous.
 fn check(store: &Store, last: PageRecord, gap: u64) -> io::Result<()> {
     let mut this = last;
-    for _ in 0..CHECKED {
+    for _ in 0..CHECKED_PAGES {
         let first = this.first;
         if this.read(store)?.is_none() {
             return Err(damaged(format!("page {first} is missing")));

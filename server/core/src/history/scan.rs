@@ -14,7 +14,7 @@ use super::{History, HistoryError};
 use crate::events::Filter;
 
 /// Maximum number of changes that one scan compares.
-const SCANNED_CHANGES: usize = 50_000;
+const MAX_SCANNED_CHANGES: usize = 50_000;
 /// Size of the pages after which a scan ends, in bytes.
 const SCANNED_BYTES: u64 = 32 << 20;
 
@@ -91,7 +91,7 @@ impl History {
             position,
             found,
             room: query.limit,
-            budget: SCANNED_CHANGES,
+            budget: MAX_SCANNED_CHANGES,
         };
         Ok(self.0.using(|store| {
             let mut newest = open.iter().rev();

@@ -14,7 +14,7 @@ use crate::events::{
 };
 
 /// Runs and pages that one search looks at before other readers get their turn.
-const SEARCH_STEPS: usize = 128;
+const MAX_SEARCH_STEPS: usize = 128;
 
 fn missing(after: u64) -> io::Error {
     damaged(format!("revisions after {after} are missing"))
@@ -46,7 +46,7 @@ impl HistoryInner {
     pub(super) fn search(&self, search: &mut ChangeSearch) -> Result<(), MissingChanges> {
         let (upto, filter) = (search.upto.min(self.taken()), search.filter.clone());
         self.reading_after(search.after, |store| {
-            for _ in 0..SEARCH_STEPS {
+            for _ in 0..MAX_SEARCH_STEPS {
                 let after = search.after;
                 if after >= upto {
                     break;

@@ -9,7 +9,7 @@ use conclave_base::runtime;
 use conclave_base::util::bulk_sync::SYNC_STEP_BYTES;
 
 use super::segments::EndOffset;
-use super::{History, HistoryInner, ROOM, page};
+use super::{History, HistoryInner, SPACE_CHECK_INTERVAL, page};
 use crate::events::Archive as _;
 
 /// Time from a change to its sync, unless a step's worth of pages is stored sooner.
@@ -38,7 +38,7 @@ impl History {
             let (Ok(()) | Err(runtime::Elapsed)) =
                 runtime::timeout(SYNC_DELAY, self.step_stored()).await;
             while !has_room() {
-                runtime::sleep(ROOM).await;
+                runtime::sleep(SPACE_CHECK_INTERVAL).await;
             }
             let (closing, syncing) = (self.0.clone(), self.0.clone());
             let round = async {

@@ -24,7 +24,7 @@ const MAX_DROPPED_PAGES: usize = 4_096;
 const MAX_REMOVED_ENTRIES: usize = 1_024;
 /// A large revision waits 3 s for the space of deleted segments. After 5 s, waiting writes would disable
 /// the history.
-const FREEING_CHECKS: usize = 60;
+const MAX_FREEING_CHECKS: usize = 60;
 const FREEING_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// When the history must be trimmed or indexed again.
@@ -155,7 +155,7 @@ impl HistoryInner {
         self.note_oldest_time(store, writer)?;
 
         // A file that is still open, or a file system with snapshots, gives its space back late or never.
-        for _ in 0..FREEING_CHECKS {
+        for _ in 0..MAX_FREEING_CHECKS {
             if needed_of(0, incoming).is_some() {
                 return Ok(true);
             }

@@ -226,7 +226,7 @@ impl HistoryInner {
         }
         // The disk's reserve has room for one batch of smaller revisions.
         let (revision, bytes) = (entry.revision(), entry.bytes());
-        if bytes > page::LONGEST_SET
+        if bytes > page::MAX_SET_BYTES
             || (bytes > PULL_BYTES && !self.make_room(store, writer, bytes as u64)?)
         {
             tracing::warn!(

@@ -22,7 +22,7 @@ const BOUNDS_NS: [u64; 36] = {
 const BUCKETS: usize = BOUNDS_NS.len() + 1;
 
 /// Upper bounds of the buckets of a [`Sizes`]. An overflow bucket follows.
-const SIZES: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
+const SIZE_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
 
 /// A histogram of durations.
 #[derive(Debug)]
@@ -126,20 +126,20 @@ impl BucketCounts {
 /// A histogram of counts from 1 to 512.
 #[derive(Debug, Default)]
 pub(super) struct Sizes {
-    buckets: [AtomicU64; SIZES.len() + 1],
+    buckets: [AtomicU64; SIZE_BOUNDS.len() + 1],
     sum: AtomicU64,
 }
 
 impl Sizes {
     pub(super) fn record(&self, size: usize) {
         let size = size as u64;
-        let bucket = SIZES.partition_point(|bound| *bound < size);
+        let bucket = SIZE_BOUNDS.partition_point(|bound| *bound < size);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         self.sum.fetch_add(size, Ordering::Relaxed);
     }
 
     pub(super) fn shown(&self) -> HistogramData {
-        let bounds = SIZES.iter().map(|size| *size as f64);
+        let bounds = SIZE_BOUNDS.iter().map(|size| *size as f64);
         let counts = self.buckets.iter().map(|one| one.load(Ordering::Relaxed));
         let buckets: Vec<_> = bounds.chain([f64::INFINITY]).zip(counts).collect();
         HistogramData {

@@ -9,7 +9,7 @@ use conclave_base::runtime::clock;
 use super::Metrics;
 
 /// A write that is cancelled sooner is not counted, because the node was not slow.
-const LEAST_WAIT: Duration = Duration::from_millis(500);
+const MIN_COUNTED_WAIT: Duration = Duration::from_millis(500);
 
 /// Counts as abandoned if it is dropped before [`Self::finish`].
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl<'a> PendingWrite<'a> {
 
 impl Drop for PendingWrite<'_> {
     fn drop(&mut self) {
-        if self.began.map(clock::since) >= Some(LEAST_WAIT) {
+        if self.began.map(clock::since) >= Some(MIN_COUNTED_WAIT) {
             self.metrics
                 .0
                 .abandoned_writes

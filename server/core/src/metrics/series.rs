@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use conclave_shared::api::metrics::{Aggregation, Points, RANGE_S};
+use conclave_shared::api::metrics::{Aggregation, MAX_RANGE_S, Points};
 use conclave_shared::{Mark, MarkKind, MetricsSeries, NodeStatus, SeriesName};
 
 use super::histogram::BucketCounts;
@@ -14,9 +14,9 @@ use super::lag;
 use super::requests::{Level, Method, RequestLabels, Route, Status};
 
 /// Maximum number of chart marks retained.
-const MARKS: usize = 256;
+const MAX_MARKS: usize = 256;
 /// Maximum followers in a sample: enough for six other voters and two learners. Read replicas come last.
-const FOLLOWERS: usize = 8;
+const MAX_FOLLOWERS: usize = 8;
 const SERIES: usize = SeriesName::ALL.len();
 
 /// Totals since the node started, from which rates and percentiles are computed.
@@ -76,7 +76,7 @@ struct Sample {
     second: u64,
     values: [f64; SERIES],
     /// Each follower's Raft id (0 for an unused slot) and its lag in entries.
-    followers: [(u64, u64); FOLLOWERS],
+    followers: [(u64, u64); MAX_FOLLOWERS],
 }
 
 /// The requested time range, divided into steps of one chart point each.
@@ -142,7 +142,7 @@ impl SampleRing {
         if newest.unwrap_or(0) + 1 == second {
             rates(&mut values, &self.before, &now);
         }
-        let oldest = (second + 1).saturating_sub(RANGE_S);
+        let oldest = (second + 1).saturating_sub(MAX_RANGE_S);
         while self
             .samples
             .front()
@@ -159,7 +159,7 @@ impl SampleRing {
     }
 
     pub(super) fn mark(&mut self, at: Duration, kind: MarkKind, text: String) {
-        if self.marks.len() == MARKS {
+        if self.marks.len() == MAX_MARKS {
             self.marks.pop_front();
         }
         self.marks.push_back((at, kind, text));
@@ -246,8 +246,8 @@ impl SampleRing {
     }
 }
 
-fn followers(status: &NodeStatus) -> [(u64, u64); FOLLOWERS] {
-    let mut all = [(0, 0); FOLLOWERS];
+fn followers(status: &NodeStatus) -> [(u64, u64); MAX_FOLLOWERS] {
+    let mut all = [(0, 0); MAX_FOLLOWERS];
     let mut followers: Vec<_> = status.followers.iter().collect();
     followers.sort_by_key(|it| status.read_replicas.contains(&it.id));
     for (slot, follower) in all.iter_mut().zip(followers) {
@@ -552,7 +552,7 @@ mod tests {
             let text = format!("m{second}");
             ring.mark(Duration::from_secs(second), MarkKind::Leader, text);
         }
-        assert_eq!(ring.marks.len(), MARKS);
+        assert_eq!(ring.marks.len(), MAX_MARKS);
         let series = shown(&ring, 500, 100, 1);
         let texts: Vec<_> = series.marks.iter().map(|mark| mark.text.as_str()).collect();
         assert_eq!((texts.len(), texts[0]), (99, "m401"));

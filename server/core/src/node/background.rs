@@ -15,9 +15,9 @@ use super::members::tasks::LoggedMembers;
 use crate::raft::{Member, NodeId};
 
 /// Interval between runs of the periodic tasks.
-const INTERVAL: Duration = Duration::from_millis(250);
+const TASK_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a node without a leader checks that it is still a member.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
+const MEMBER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node's background tasks. Dropping this value stops them.
 #[derive(Debug)]
@@ -191,7 +191,7 @@ async fn keep_purging(node: Node) {
             .map(|(follower, _)| follower.match_index)
             .min();
         purger.purge(slowest_follower).await;
-        runtime::sleep(INTERVAL).await;
+        runtime::sleep(TASK_INTERVAL).await;
     }
 }
 
@@ -219,7 +219,7 @@ async fn duties(node: Node) {
         }
         node.report_memory(&facts, &mut logged.memory_full);
         node.keep_snapshot().await;
-        runtime::sleep(INTERVAL).await;
+        runtime::sleep(TASK_INTERVAL).await;
     }
 }
 
@@ -285,7 +285,7 @@ impl Node {
         }
         if logged
             .removal_checked_at
-            .is_none_or(|at| clock::since(at) >= ASK_AGAIN)
+            .is_none_or(|at| clock::since(at) >= MEMBER_CHECK_INTERVAL)
         {
             logged.removal_checked_at = Some(clock::now());
             self.query_own_membership(&mut logged.denied).await;

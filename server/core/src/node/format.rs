@@ -13,10 +13,10 @@ use parking_lot::Mutex;
 
 use super::consensus::Leader;
 use super::consensus::own_term::is_state_of_term;
-use super::{LEADER_PAUSE, Node, PeerRequest, ServiceError};
+use super::{LEADER_RETRY_DELAY, Node, PeerRequest, ServiceError};
 
 /// Pause after a refusal of the switch. A leader of 0.9.0 asks all members at each attempt.
-const REFUSED_PAUSE: Duration = Duration::from_millis(250);
+const REFUSED_RETRY_DELAY: Duration = Duration::from_millis(250);
 const NOT_SWITCHED: &str = "the cluster has not switched its data format yet";
 
 /// What this node knows about the switch, beside its own state.
@@ -92,11 +92,11 @@ impl Node {
                 Ok(()) => break,
                 Err(refusal @ (ServiceError::FormatHeldBack { .. } | ServiceError::DiskFull)) => {
                     self.note_refusal(refusal);
-                    runtime::sleep(REFUSED_PAUSE).await;
+                    runtime::sleep(REFUSED_RETRY_DELAY).await;
                 }
                 Err(_no_leader) => {
                     self.0.format.refusal.lock().take();
-                    runtime::sleep(LEADER_PAUSE).await;
+                    runtime::sleep(LEADER_RETRY_DELAY).await;
                 }
             }
         }

@@ -50,7 +50,7 @@ pub use consensus::voting::{VotingMode, VotingModes};
 pub use consensus::{Consensus, links};
 pub use erasure::MultiEraser;
 pub use error::ServiceError;
-pub use health::table::{SILENT, is_dead};
+pub use health::table::{DEAD_TIMEOUT, is_dead};
 pub use pace::BatchPace;
 pub use peer::foreign::ForeignNode;
 pub use peer::messages::{
@@ -71,7 +71,7 @@ pub use write::revision_lists::RevisionList;
 use consensus::Facts;
 
 /// Pause between attempts to find a leader.
-const LEADER_PAUSE: Duration = Duration::from_millis(20);
+const LEADER_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// This node's identity and settings.
 #[derive(Debug, Clone)]

@@ -13,8 +13,8 @@ use tokio::time::{Sleep, sleep_until};
 
 /// Batches per `-round-trip`. Each takes up to two of the 64 requests that an append connection
 /// may have in flight: one for its entries, and one for its commit index.
-const OVERLAP: u32 = 16;
-/// Longest wait while `OVERLAP` batches are running, as on a slow disk or without a quorum.
+const BATCHES_PER_ROUND_TRIP: u32 = 16;
+/// Longest wait while `BATCHES_PER_ROUND_TRIP` batches are running, as on a slow disk or without a quorum.
 const LONG_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Spaces the batches of one queue.
@@ -32,8 +32,8 @@ impl BatchPace {
     #[must_use]
     pub fn new(round_trip: Duration) -> Self {
         Self {
-            interval: LONG_INTERVAL.min(round_trip / OVERLAP),
-            slots: Arc::new(Semaphore::new(OVERLAP as usize)),
+            interval: LONG_INTERVAL.min(round_trip / BATCHES_PER_ROUND_TRIP),
+            slots: Arc::new(Semaphore::new(BATCHES_PER_ROUND_TRIP as usize)),
             timer: Box::pin(sleep_until(clock::now().into())),
         }
     }

@@ -55,7 +55,7 @@ impl RaftOptions {
     /// The default and minimum `round_trip`, also assumed for a node that reports no value.
     pub const ROUND_TRIP: Duration = Duration::from_millis(50);
     /// The maximum `round_trip`. At this value, failover takes about a minute.
-    pub const LONGEST_ROUND_TRIP: Duration = Duration::from_secs(2);
+    pub const MAX_ROUND_TRIP: Duration = Duration::from_secs(2);
 
     /// Returns the defaults for the given round-trip time.
     #[must_use]

@@ -8,15 +8,15 @@ use std::time::Duration;
 use super::RaftOptions;
 
 /// The slowest sync with which a cluster must keep its leader.
-const SLOWEST_HEALTHY_SYNC: Duration = Duration::from_secs(2);
+const MAX_HEALTHY_SYNC_TIME: Duration = Duration::from_secs(2);
 /// A voter whose sync has run for this long may hang too, and does not count as a successor.
 pub(crate) const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
 /// Commits count as stalled after this long without progress, while entries are pending and a
 /// majority responds.
-pub(crate) const COMMIT_STALL: Duration = Duration::from_secs(3);
+pub(crate) const COMMIT_STALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest time for which entries that are still arriving at a majority excuse a lack of commits. It
 /// covers the largest transaction, sent to four voters over one link of 20 Mbit/s.
-pub(crate) const SLOWEST_APPEND: Duration = Duration::from_secs(15);
+pub(crate) const MAX_APPEND_TIME: Duration = Duration::from_secs(15);
 /// Bounds of the time without progress after which a disk counts as stalled. The upper bound leaves
 /// time for an election within 10 s.
 pub(crate) const MIN_DISK_STALL: Duration = Duration::from_secs(5);
@@ -24,26 +24,26 @@ pub(crate) const MAX_DISK_STALL: Duration = Duration::from_secs(7);
 /// Longest time that the state machine waits for a slow history before disabling it.
 pub(crate) const HISTORY_WAIT: Duration = Duration::from_secs(5);
 /// Applying counts as stalled after this long without progress.
-pub(crate) const APPLY_STALL: Duration = Duration::from_secs(6);
+pub(crate) const APPLY_STALL_TIMEOUT: Duration = Duration::from_secs(6);
 /// Most time by which slow syncs extend a timeout that covers a commit.
 pub(crate) const MAX_ALLOWANCE: Duration = Duration::from_secs(10);
 /// Longest wait for another membership change to end.
-pub(crate) const MEMBERSHIP_TURN: Duration = Duration::from_secs(10);
+pub(crate) const MEMBERSHIP_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The steps of a stop: clients of the etcd API move away, the node gives up its role, it sends
 /// its multi-master changes, and running requests end. The handover includes releasing the locks of
 /// connections, leaving the cluster, and a snapshot for the next start.
-pub const STOP_ETCD_CLIENTS: Duration = Duration::from_secs(2);
-pub const STOP_LOCKS: Duration = Duration::from_millis(1_500);
-pub const STOP_LEAVE: Duration = Duration::from_secs(10);
-pub const STOP_HANDOVER: Duration = Duration::from_secs(12);
-pub const STOP_MULTI: Duration = Duration::from_secs(2);
-pub const STOP_REQUESTS: Duration = Duration::from_secs(5);
+pub const STOP_ETCD_WAIT: Duration = Duration::from_secs(2);
+pub const STOP_LOCKS_WAIT: Duration = Duration::from_millis(1_500);
+pub const STOP_LEAVE_WAIT: Duration = Duration::from_secs(10);
+pub const STOP_HANDOVER_WAIT: Duration = Duration::from_secs(12);
+pub const STOP_MULTI_WAIT: Duration = Duration::from_secs(2);
+pub const STOP_REQUESTS_WAIT: Duration = Duration::from_secs(5);
 /// The end of the time for the handover, which the snapshot may not use.
-pub const STOP_LAST_HANDOVER: Duration = Duration::from_secs(2);
+pub const STOP_LAST_HANDOVER_WAIT: Duration = Duration::from_secs(2);
 /// The process ends this long after a signal, whatever it waits for. The last log lines may take
 /// some of the rest of the promised 25 s.
-pub const STOP: Duration = Duration::from_secs(22);
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(22);
 
 /// Returns true if the `inner` waits together are shorter than `outer`.
 const fn fit(inner: &[Duration], outer: Duration) -> bool {
@@ -54,23 +54,28 @@ const fn fit(inner: &[Duration], outer: Duration) -> bool {
 }
 
 const _: () = {
-    assert!(fit(&[SLOWEST_HEALTHY_SYNC], MAX_SUCCESSOR_SYNC));
+    assert!(fit(&[MAX_HEALTHY_SYNC_TIME], MAX_SUCCESSOR_SYNC));
     // The leader stays when all disks hang at once.
-    assert!(fit(&[MAX_SUCCESSOR_SYNC], COMMIT_STALL));
+    assert!(fit(&[MAX_SUCCESSOR_SYNC], COMMIT_STALL_TIMEOUT));
     // The log shows progress at least every second sync.
-    assert!(fit(&[SLOWEST_HEALTHY_SYNC; 2], MIN_DISK_STALL));
+    assert!(fit(&[MAX_HEALTHY_SYNC_TIME; 2], MIN_DISK_STALL));
     assert!(fit(&[MIN_DISK_STALL], MAX_DISK_STALL));
-    assert!(fit(&[HISTORY_WAIT], APPLY_STALL));
-    assert!(fit(&[STOP_LAST_HANDOVER], STOP_HANDOVER));
-    assert!(fit(&[STOP_LOCKS, STOP_LEAVE], STOP_HANDOVER));
+    assert!(fit(&[HISTORY_WAIT], APPLY_STALL_TIMEOUT));
+    assert!(fit(&[STOP_LAST_HANDOVER_WAIT], STOP_HANDOVER_WAIT));
+    assert!(fit(&[STOP_LOCKS_WAIT, STOP_LEAVE_WAIT], STOP_HANDOVER_WAIT));
     assert!(fit(
-        &[STOP_ETCD_CLIENTS, STOP_HANDOVER, STOP_MULTI, STOP_REQUESTS],
-        STOP
+        &[
+            STOP_ETCD_WAIT,
+            STOP_HANDOVER_WAIT,
+            STOP_MULTI_WAIT,
+            STOP_REQUESTS_WAIT
+        ],
+        STOP_TIMEOUT
     ));
 };
 
 /// Longest wait for one membership change to commit, on fast disks.
-pub(crate) const MEMBERSHIP_COMMIT: Duration = Duration::from_secs(10);
+pub(crate) const MEMBERSHIP_COMMIT_WAIT: Duration = Duration::from_secs(10);
 
 /// Returns the longest round trip to its quorum with which a leader serves. One heartbeat is in
 /// flight to each member, so slower rounds leave almost no time in which the lease holds.
@@ -91,7 +96,7 @@ impl Timeouts {
     /// The allowance of each of a transfer's two steps, during which no write is accepted. It covers
     /// the running sync and one more.
     fn step_allowance(self) -> Duration {
-        self.allowance.min(2 * SLOWEST_HEALTHY_SYNC)
+        self.allowance.min(2 * MAX_HEALTHY_SYNC_TIME)
     }
 
     /// Longest wait for a transfer's target to catch up, and then for its election to begin.
@@ -227,12 +232,12 @@ mod tests {
 
     #[test]
     fn each_wait_outlasts_the_work_that_it_waits_for() {
-        for round_trip in [RaftOptions::ROUND_TRIP, RaftOptions::LONGEST_ROUND_TRIP] {
+        for round_trip in [RaftOptions::ROUND_TRIP, RaftOptions::MAX_ROUND_TRIP] {
             let options = RaftOptions::for_round_trip(round_trip);
             let with = |allowance| Timeouts { options, allowance };
             let fast = with(Duration::ZERO);
             for slow in (0..=20).map(|step| with(MAX_ALLOWANCE * step / 20)) {
-                let change = MEMBERSHIP_TURN + MEMBERSHIP_COMMIT + slow.allowance;
+                let change = MEMBERSHIP_LOCK_TIMEOUT + MEMBERSHIP_COMMIT_WAIT + slow.allowance;
                 let longer_transfer = 2 * (slow.transfer_step() - fast.transfer_step());
                 let pairs = [
                     (slow.transfer_step(), slow.retry()),

@@ -17,7 +17,7 @@ use crate::events::{TAIL_BYTES, Tail};
 use crate::raft::SnapshotMeta;
 
 const CHUNK_BYTES: usize = 256 << 10;
-const QUEUED_CHUNKS: usize = 2;
+const MAX_QUEUED_CHUNKS: usize = 2;
 const OUT_OF_MEMORY: &str = "the backup was ended, because the values that were overwritten \
     during it took too much memory; use a faster link or disk, or raise -memory-limit";
 
@@ -79,7 +79,7 @@ impl PinnedState {
     ///
     /// `OutOfMemory` if the backup was ended to save memory. Also fails if no thread can be started.
     pub async fn encode(self, security: SecurityMode) -> io::Result<BackupStream> {
-        let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
+        let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let (size_sender, size) = oneshot::channel();
         let encode = move || {
             let counted = self.write(&sender, EncodingPass::Count, security);

@@ -25,19 +25,19 @@ use fs4::{FsStats, statvfs};
 use parking_lot::Mutex;
 
 /// The default reserve is the file system's size divided by this, within the byte limits below.
-const PART: u64 = 16;
-const LEAST: u64 = 8 << 20;
-const MOST: u64 = 128 << 20;
+const RESERVE_DIVISOR: u64 = 16;
+const MIN_RESERVE_BYTES: u64 = 8 << 20;
+const MAX_RESERVE_BYTES: u64 = 128 << 20;
 /// Below this multiple of the reserve, every admission checks the free space: another process could
 /// fill the disk between two periodic checks.
-const NEAR: u64 = 4;
+const NEAR_RESERVE_FACTOR: u64 = 4;
 /// Bytes that a follower still accepts each time its disk becomes full, for entries already in
 /// flight. The log's allocated next file has room for them.
 pub(super) const UNDER_WAY_BYTES: u64 = 2 << 20;
 /// Time for which a file that did not fit counts as needed.
 const REFUSAL_TIME: Duration = Duration::from_secs(60);
 /// While writes are refused, a deletion that has freed nothing is followed by the next after this time.
-const FUTILE_DELETION_PAUSE: Duration = Duration::from_secs(10);
+const DELETION_RETRY_DELAY: Duration = Duration::from_secs(10);
 /// Overhead of an entry, bytes.
 const ENTRY_BYTES: u64 = 64;
 /// The free space of a file system that reports no size, such as ramfs.
@@ -119,7 +119,9 @@ impl DiskSpace {
     pub fn of(directory: &Path, reserve: Option<u64>) -> io::Result<Self> {
         let found = statvfs(directory)?;
         let total = found.total_space();
-        let reserve = reserve.unwrap_or_else(|| (total / PART).clamp(LEAST, MOST));
+        let reserve = reserve.unwrap_or_else(|| {
+            (total / RESERVE_DIVISOR).clamp(MIN_RESERVE_BYTES, MAX_RESERVE_BYTES)
+        });
         let free = free_space(&found);
         let state = next(DiskState::Ok, free, reserve);
         Ok(Self(Some(Arc::new(SpaceInner {
@@ -271,7 +273,7 @@ impl DiskSpace {
 
         // A file system with snapshots frees deleted files late, or never.
         let is_futile = seen.deleted_at.is_some_and(|(at, _)| {
-            seen.state == DiskState::Ok || clock::since(at) < FUTILE_DELETION_PAUSE
+            seen.state == DiskState::Ok || clock::since(at) < DELETION_RETRY_DELAY
         });
         let spare = if is_futile { 0 } else { spare };
 
@@ -339,7 +341,7 @@ impl SpaceInner {
     }
 
     const fn is_near(&self, seen: SpaceSample) -> bool {
-        seen.free < self.reserve.saturating_mul(NEAR)
+        seen.free < self.reserve.saturating_mul(NEAR_RESERVE_FACTOR)
     }
 }
 
@@ -538,7 +540,10 @@ mod tests {
             .unwrap()
             .status()
             .unwrap();
-        assert!((LEAST..=MOST).contains(&status.reserve_bytes), "{status:?}");
+        assert!(
+            (MIN_RESERVE_BYTES..=MAX_RESERVE_BYTES).contains(&status.reserve_bytes),
+            "{status:?}"
+        );
         let all = DiskSpace::of(folder.path(), Some(u64::MAX)).unwrap();
         assert_eq!(all.look(), DiskState::Full);
         assert!(!all.fits(0));

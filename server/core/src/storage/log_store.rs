@@ -14,8 +14,8 @@ use super::sync_monitor::SyncMonitor;
 use crate::raft::{Entry, EntryId, LogId, NodeId, Payload, TypeConfig, Vote};
 
 /// Size limits of one `AppendEntries` request.
-const REPLICATE_ENTRIES: u64 = 512;
-const REPLICATE_BYTES: usize = 1 << 20;
+const MAX_APPEND_ENTRIES: u64 = 512;
+const MAX_APPEND_BYTES: usize = 1 << 20;
 
 /// The log, vote and committed index of one node; clones share it.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ impl LogStore {
         }
         let mut next = bounds.first();
         loop {
-            let read = self.read(next, u64::MAX, REPLICATE_BYTES).await?;
+            let read = self.read(next, u64::MAX, MAX_APPEND_BYTES).await?;
             let Some(last) = read.last() else {
                 return Ok(true);
             };
@@ -156,8 +156,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let end = end.min(start + REPLICATE_ENTRIES);
-        self.read(start, end, REPLICATE_BYTES).await
+        let end = end.min(start + MAX_APPEND_ENTRIES);
+        self.read(start, end, MAX_APPEND_BYTES).await
     }
 }
 

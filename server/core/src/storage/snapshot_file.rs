@@ -30,7 +30,7 @@ use crate::raft::SnapshotMeta;
 const RECORD_BYTES: u32 = 16 << 20;
 const BUFFER_BYTES: usize = 1 << 20;
 /// Number of keys that are restored together.
-const KEYS_AT_ONCE: usize = 512;
+const KEYS_PER_BATCH: usize = 512;
 
 /// An open, complete snapshot. It stays readable after a newer snapshot has replaced it.
 #[derive(Debug, Clone)]
@@ -344,10 +344,10 @@ impl<R: Read> SnapshotReader<R> {
         })
     }
 
-    /// Reads up to [`KEYS_AT_ONCE`] keys. Returns true if more keys follow.
+    /// Reads up to [`KEYS_PER_BATCH`] keys. Returns true if more keys follow.
     fn read_keys(&mut self) -> io::Result<bool> {
-        let mut keys: Vec<(Key, Arc<Record>)> = Vec::with_capacity(KEYS_AT_ONCE);
-        while self.unread_keys > 0 && keys.len() < KEYS_AT_ONCE {
+        let mut keys: Vec<(Key, Arc<Record>)> = Vec::with_capacity(KEYS_PER_BATCH);
+        while self.unread_keys > 0 && keys.len() < KEYS_PER_BATCH {
             let (key, record) = take(&mut self.input, &mut self.buffer)?;
             keys.push((key, Arc::new(record)));
             self.unread_keys -= 1;

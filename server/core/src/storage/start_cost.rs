@@ -3,9 +3,9 @@
 use conclave_state::{ChangeSet, Requests, State};
 
 /// The work of a start without data.
-const EMPTY_START: u64 = 10_000;
+const EMPTY_START_WORK: u64 = 10_000;
 /// The work of replaying an entry, and of each of its changes.
-const REPLAY: u64 = 4;
+const REPLAY_WORK: u64 = 4;
 const BYTES_PER_UNIT: u64 = 2 << 10;
 
 /// Totals of what this process has applied.
@@ -38,7 +38,7 @@ impl StartPoint {
         let records = state.len() + state.leases().len() + state.locks().len() + requests.len() / 4;
         Self {
             // The log's bytes are read twice: to verify them, and to apply them.
-            replay: REPLAY * (applied.entries + applied.changes)
+            replay: REPLAY_WORK * (applied.entries + applied.changes)
                 + 2 * applied.bytes / BYTES_PER_UNIT,
             load: records as u64 + state.bytes() / BYTES_PER_UNIT,
         }
@@ -46,7 +46,7 @@ impl StartPoint {
 
     /// Returns true if a start from this point takes at most half as long as one from `earlier`.
     pub(super) const fn halves_start_from(self, earlier: Self) -> bool {
-        EMPTY_START + earlier.load + self.replay.saturating_sub(earlier.replay)
-            >= 2 * (EMPTY_START + self.load)
+        EMPTY_START_WORK + earlier.load + self.replay.saturating_sub(earlier.replay)
+            >= 2 * (EMPTY_START_WORK + self.load)
     }
 }

@@ -1,6 +1,6 @@
 //! openraft's adapter over [`conclave_state`]: applies a batch, publishes it, then responds.
 //!
-//! A batch holds the write lock for a bounded time ([`BATCH_WORK`]), so readers see the state only
+//! A batch holds the write lock for a bounded time ([`MAX_BATCH_WORK`]), so readers see the state only
 //! between batches. Writes are answered after the lock is released. A long-running reader clones
 //! the view. Publishing a clone after every batch would need no lock, but would make each write
 //! copy the tree path to its key.
@@ -26,9 +26,13 @@ use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeCo
 
 /// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers
 /// wait. A single command, such as a recursive delete, may exceed it.
-const BATCH_WORK: usize = 512;
+const MAX_BATCH_WORK: usize = 512;
 /// A transaction with more work is applied off the consensus threads. The simulation has only small ones.
-const INLINE_WORK: usize = if runtime::IS_SIMULATED { 2 } else { BATCH_WORK };
+const MAX_INLINE_WORK: usize = if runtime::IS_SIMULATED {
+    2
+} else {
+    MAX_BATCH_WORK
+};
 /// Overhead of a log entry: its id, its framing and its commit record.
 const ENTRY_BYTES: usize = 64;
 
@@ -158,10 +162,10 @@ impl StateMachine {
         let mut prepared = None;
         if let Some((entry, _)) = batch.last()
             && let EntryPayload::Normal(command) = &entry.payload
-            && work(entry) > INLINE_WORK
+            && work(entry) > MAX_INLINE_WORK
             && self
                 .published
-                .read(|view| view.state.has_more_work(&command.op, INLINE_WORK))
+                .read(|view| view.state.has_more_work(&command.op, MAX_INLINE_WORK))
         {
             let (index, command) = (entry.log_id.index(), command.clone());
             let large = batch.pop();
@@ -306,7 +310,7 @@ pub(super) fn members(membership: &Membership) -> Vec<MemberAddress> {
     membership.membership().nodes().map(member).collect()
 }
 
-/// Estimates the cost of applying an entry, in the units of `BATCH_WORK`.
+/// Estimates the cost of applying an entry, in the units of `MAX_BATCH_WORK`.
 #[warn(clippy::wildcard_enum_match_arm)]
 fn work(entry: &Entry) -> usize {
     let EntryPayload::Normal(command) = &entry.payload else {
@@ -360,7 +364,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let mut batch = Vec::new();
         while let Some(first) = entries.try_next().await? {
-            let mut left = BATCH_WORK.saturating_sub(work(&first.0));
+            let mut left = MAX_BATCH_WORK.saturating_sub(work(&first.0));
             batch.push(first);
             // Take the entries that are ready, without waiting for more.
             while left > 0 {

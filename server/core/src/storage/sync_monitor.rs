@@ -14,11 +14,11 @@ use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_ALLOWANCE, MAX_DISK_STALL, MIN_DISK_STALL};
 
 /// A sync that takes at least this long is slow.
-const SLOW: Duration = Duration::from_millis(250);
+const SLOW_SYNC_TIME: Duration = Duration::from_millis(250);
 /// How long a slow sync counts once later syncs have ended.
-const REMEMBERED: Duration = Duration::from_secs(30);
+const MAX_SLOW_SYNC_AGE: Duration = Duration::from_secs(30);
 /// How long a member's report counts. Every heartbeat renews it.
-const REPORT_VALID: Duration = Duration::from_secs(10);
+const MAX_REPORT_AGE: Duration = Duration::from_secs(10);
 /// A write waits for the running sync and its own. Starting a log file adds two more.
 const SYNCS_PER_WRITE: u32 = 4;
 /// New entries wait while more than this is written but not synced.
@@ -67,23 +67,26 @@ struct SyncTimes {
 impl SyncTimes {
     fn record(&mut self, duration: Duration, now: Instant) {
         self.latest = duration;
-        if duration >= SLOW {
+        if duration >= SLOW_SYNC_TIME {
             self.last_slow_end = Some(now);
-            self.slow.retain(|(at, _)| now - *at < REMEMBERED);
+            self.slow.retain(|(at, _)| now - *at < MAX_SLOW_SYNC_AGE);
             self.slow.push_back((now, duration));
         }
     }
 
     fn progress(&mut self, now: Instant) {
         if let Some(since) = &mut self.blocked_since
-            && now - std::mem::replace(since, now) >= SLOW
+            && now - std::mem::replace(since, now) >= SLOW_SYNC_TIME
         {
             self.last_slow_end = Some(now);
         }
     }
 
     fn slowest(&self, now: Instant) -> Duration {
-        let recent = self.slow.iter().filter(|(at, _)| now - *at < REMEMBERED);
+        let recent = self
+            .slow
+            .iter()
+            .filter(|(at, _)| now - *at < MAX_SLOW_SYNC_AGE);
         recent.fold(if_slow(self.latest), |most, (_, duration)| {
             most.max(*duration)
         })
@@ -105,7 +108,11 @@ impl SyncTimes {
 }
 
 fn if_slow(sync: Duration) -> Duration {
-    if sync >= SLOW { sync } else { Duration::ZERO }
+    if sync >= SLOW_SYNC_TIME {
+        sync
+    } else {
+        Duration::ZERO
+    }
 }
 
 /// Bytes that count as unsynced until this value is dropped.
@@ -249,7 +256,7 @@ impl SyncMonitor {
     pub(crate) fn slowest_in_cluster(&self) -> Duration {
         let (times, now) = (self.0.times.lock(), clock::now());
         let reports = times.members.values();
-        let valid = reports.filter(|(at, _)| now - *at < REPORT_VALID);
+        let valid = reports.filter(|(at, _)| now - *at < MAX_REPORT_AGE);
         valid.fold(times.slowest(now), |most, (_, it)| most.max(it.slowest))
     }
 
@@ -289,12 +296,12 @@ mod tests {
     #[test]
     fn a_slow_sync_counts_for_30_s_or_until_the_next_sync() {
         let (mut times, start) = (SyncTimes::default(), clock::now());
-        times.record(SLOW / 2, start);
+        times.record(SLOW_SYNC_TIME / 2, start);
         assert_eq!(times.slowest(start), Duration::ZERO);
         times.record(2 * SECOND, start);
         assert_eq!(times.slowest(start + 99 * SECOND), 2 * SECOND, "idle");
         times.record(SECOND, start + 10 * SECOND);
-        times.record(SLOW / 2, start + 11 * SECOND);
+        times.record(SLOW_SYNC_TIME / 2, start + 11 * SECOND);
         let after = |seconds| times.slowest(start + seconds * SECOND).as_secs();
         assert_eq!([12, 31, 41].map(after), [2, 1, 0]);
     }

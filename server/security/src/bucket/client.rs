@@ -20,7 +20,7 @@ use crate::outbound::{ProgressWatch, WebClient};
 /// Time without progress after which a request fails.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause before the first repetition of a request. Each further pause is twice as long.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Repetitions after a response such as 503, which providers send by design.
 const MAX_RETRIES_OF_REFUSAL: u32 = 4;
 /// Repetitions after a failed connection. They are fewer, because the address may be wrong.
@@ -109,7 +109,7 @@ impl Bucket {
             .map_err(|error| BucketError::new(BucketErrorKind::Unavailable, error.to_string()))?;
         Ok(Self {
             store,
-            first_pause: FIRST_PAUSE,
+            first_pause: FIRST_RETRY_DELAY,
             source,
             runtime,
         })

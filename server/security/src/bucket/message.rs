@@ -5,8 +5,8 @@ use quick_xml::escape::unescape;
 use super::xml::element;
 
 /// Characters of a message that are searched for credentials, and those that are shown.
-const READ_CHARS: usize = 4_000;
-const SHOWN_CHARS: usize = 600;
+const MAX_READ_CHARS: usize = 4_000;
+const MAX_SHOWN_CHARS: usize = 600;
 /// So many characters of a credential give it away, also if the rest is cut off or encoded.
 const FRAGMENT_BYTES: usize = 12;
 
@@ -23,7 +23,7 @@ impl ServerMessage {
             None => without_tags(body),
         };
         let text = unescape(&text).unwrap_or_else(|_malformed| text.as_str().into());
-        Self(text.chars().take(READ_CHARS).collect())
+        Self(text.chars().take(MAX_READ_CHARS).collect())
     }
 
     /// Returns the text, with `***` for each word that has a part of a secret or a signature.
@@ -33,7 +33,7 @@ impl ServerMessage {
         let words = words.filter(|word| !word.is_empty());
         let words = words.map(|word| if reveals(word, secrets) { "***" } else { word });
         let mut line = Vec::from_iter(words).join(" ");
-        if let Some((end, _)) = line.char_indices().nth(SHOWN_CHARS) {
+        if let Some((end, _)) = line.char_indices().nth(MAX_SHOWN_CHARS) {
             line.replace_range(end.., "...");
         }
         line
@@ -79,7 +79,10 @@ mod tests {
         ] {
             assert_eq!(shown(body), expected);
         }
-        assert_eq!(shown(&"ü".repeat(9_000)), "ü".repeat(SHOWN_CHARS) + "...");
+        assert_eq!(
+            shown(&"ü".repeat(9_000)),
+            "ü".repeat(MAX_SHOWN_CHARS) + "..."
+        );
     }
 
     #[test]

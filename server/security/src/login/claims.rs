@@ -1,6 +1,6 @@
 //! What a provider says about a person or a machine, and the token name that follows from it.
 
-use conclave_shared::api::login::{HASH_CHARACTERS, HINT_CHARACTERS, NAME_SEPARATOR};
+use conclave_shared::api::login::{HASH_CHARACTERS, MAX_HINT_CHARACTERS, NAME_SEPARATOR};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
@@ -12,7 +12,7 @@ pub(super) const EMAIL_VERIFIED: &str = "email_verified";
 /// The alphabet of base32 (RFC 4648), in lower case.
 const BASE32: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 /// A refusal lists this many names of claims.
-const LISTED_CLAIMS: usize = 64;
+const MAX_LISTED_CLAIMS: usize = 64;
 
 /// The claims of a JWT or of userinfo.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -58,7 +58,7 @@ impl ProviderClaims {
 
     /// Lists the names of the claims, without their values.
     pub(super) fn names(&self) -> String {
-        let names = self.0.keys().take(LISTED_CLAIMS);
+        let names = self.0.keys().take(MAX_LISTED_CLAIMS);
         Vec::from_iter(names.map(|name| format!("{name:.64}"))).join(", ")
     }
 
@@ -78,7 +78,7 @@ fn hint(text: &str) -> String {
     let allowed = lower.filter(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'));
     // A command would take a name with a leading dash for a flag.
     let allowed = allowed.skip_while(|c| *c == '-');
-    allowed.take(HINT_CHARACTERS).collect()
+    allowed.take(MAX_HINT_CHARACTERS).collect()
 }
 
 fn hash(issuer: &str, subject: &str) -> String {

@@ -15,7 +15,7 @@ use super::{LoginError, signatures};
 const RSA_ALGORITHMS: [Algorithm; 2] = [Algorithm::RS256, Algorithm::PS256];
 const MIN_RSA_BYTES: usize = 2_048 / 8;
 /// How far the provider's clock may differ, in seconds.
-const SKEW_S: u64 = 60;
+const MAX_SKEW_S: u64 = 60;
 const NO_JWT: &str = "the token is no JWT, or is not signed with RS256, PS256 or ES256";
 
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl ProviderKeys {
         validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
         validation.set_audience(&[&provider.audience]);
         validation.validate_nbf = true;
-        validation.leeway = SKEW_S;
+        validation.leeway = MAX_SKEW_S;
         let is_candidate = |it: &&ProviderKey| {
             let has_id = header.kid.is_none() || it.id.is_none() || it.id == header.kid;
             has_id && it.algorithms.contains(&header.alg)

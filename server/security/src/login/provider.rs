@@ -27,7 +27,7 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Keys that could not be renewed for this long may have been withdrawn.
 const MAX_KEY_AGE: Duration = Duration::from_hours(24);
 /// The most log-ins that wait for one provider.
-const MAX_WAITING: usize = 16;
+const MAX_WAITING_LOGINS: usize = 16;
 
 /// The fields of an `OpenID` discovery document that are used.
 #[derive(Debug, Default, Deserialize)]
@@ -73,7 +73,7 @@ impl IdentityProvider {
         Self {
             settings,
             state: watch::Sender::default(),
-            waiting: Semaphore::new(MAX_WAITING),
+            waiting: Semaphore::new(MAX_WAITING_LOGINS),
         }
     }
 

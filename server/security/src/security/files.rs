@@ -40,7 +40,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 
 /// Creates and syncs a file that only its owner can read. Fails if the file exists.
 pub(super) fn create_private(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = files::create(path, files::PRIVATE)?;
+    let mut file = files::create(path, files::PRIVATE_FILE_MODE)?;
     let written = file.write_all(content).and_then(|()| file.sync_all());
     written.inspect_err(|_| drop(fs::remove_file(path)))?;
     sync_parent(path)

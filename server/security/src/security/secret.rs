@@ -19,7 +19,7 @@ use super::token::TokenKey;
 /// The name of the secret's file in a data directory.
 pub const SECRET_FILE: &str = "secret";
 /// Maximum number of secrets in one file.
-const SECRETS: usize = 8;
+const MAX_SECRETS: usize = 8;
 
 /// The cluster's certificate authority. Whoever has it can run a node and create tokens.
 pub struct Secret {
@@ -79,9 +79,9 @@ impl Secret {
         let text = files::read_text(path)?;
         let parts = files::split_pairs(&text);
         let count = parts.len();
-        if count > SECRETS {
+        if count > MAX_SECRETS {
             return Err(invalid(&format!(
-                "the file has {count} parts, and may hold at most {SECRETS} secrets"
+                "the file has {count} parts, and may hold at most {MAX_SECRETS} secrets"
             )));
         }
         let parse = |index: usize| {

@@ -38,7 +38,7 @@ pub(super) const HTTP: &[u8] = b"http/1.1";
 const PEER: &[u8] = b"conclave";
 /// Maximum number of distinct warnings logged per kind. Without a limit, anybody who can reach a
 /// port could flood the log.
-const WARNINGS: usize = 16;
+const MAX_WARNINGS: usize = 16;
 
 /// The error shown to a node without a secret when it contacts a secured node.
 pub const NEEDS_SECRET: &str = "its cluster has a secret: copy the file `secret` from a member's data directory, and start with -secret";
@@ -336,7 +336,7 @@ struct LoggedOnce(Mutex<BTreeSet<String>>);
 impl LoggedOnce {
     fn warn(&self, text: String) {
         let mut logged = self.0.lock();
-        if logged.len() < WARNINGS && !logged.contains(&text) {
+        if logged.len() < MAX_WARNINGS && !logged.contains(&text) {
             tracing::warn!("{text}");
             logged.insert(text);
         }

@@ -22,7 +22,7 @@ const MALFORMED: &str =
 const TOKEN_BYTES: usize = 4 << 10;
 /// Longest name of a token.
 pub const TOKEN_NAME_BYTES: usize = 32;
-const PERMISSIONS: usize = 32;
+const MAX_PERMISSIONS: usize = 32;
 /// The token name used by nodes and tools that have the secret. It cannot be revoked, so an
 /// operator is never locked out.
 const ROOT: &str = "root";
@@ -169,9 +169,9 @@ impl TokenKey {
     /// The token would have too many permissions or be too long.
     pub fn sign(&self, claims: &TokenClaims) -> Result<TokenText, String> {
         let count = claims.allow.len();
-        if count > PERMISSIONS {
+        if count > MAX_PERMISSIONS {
             return Err(format!(
-                "the token would have {count} permissions; the limit is {PERMISSIONS}"
+                "the token would have {count} permissions; the limit is {MAX_PERMISSIONS}"
             ));
         }
         let token = self.sign_json(&serde_json::to_vec(claims).map_err(|error| error.to_string())?);
@@ -235,7 +235,7 @@ impl VerifiedToken {
             "the token is invalid: it has a field or permission that this version does not support",
         ))?;
         let is_root = claims.name == ROOT;
-        if claims.allow.len() > PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
+        if claims.allow.len() > MAX_PERMISSIONS || !(is_root || token_name(&claims.name).is_ok()) {
             return Err(MALFORMED);
         }
         let kind = match split_login_name(&claims.name) {

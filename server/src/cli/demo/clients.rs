@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// Pause between the writes of the shop, and before a client tries again after an outage.
-const PAUSE: Duration = Duration::from_secs(5);
+const STEP_DELAY: Duration = Duration::from_secs(5);
 const TTL: Duration = Duration::from_secs(60);
 
 /// A client that keeps writing keys with a TTL, so that the dashboard has something to show. Its
@@ -52,7 +52,7 @@ const BUSY_WRITERS: [BusyWriter; 3] = [
     },
 ];
 /// A busy writer's pace rises and falls once in about this many seconds.
-const WAVE_S: f64 = 45.0;
+const WAVE_PERIOD_S: f64 = 45.0;
 
 const APPLICATION_YAML: &str = "\
 # Payments service
@@ -189,7 +189,7 @@ async fn take_turns(cluster: Conclave, owner: &str) {
             .ttl(TTL)
             .acquire()
             .await;
-        sleep(PAUSE).await;
+        sleep(STEP_DELAY).await;
         if let Ok(held) = acquired {
             drop(held.release().await);
         }
@@ -207,7 +207,7 @@ async fn stay_registered(cluster: Conclave) {
         {
             lease.lost().await;
         }
-        sleep(PAUSE).await;
+        sleep(STEP_DELAY).await;
     }
 }
 
@@ -217,7 +217,7 @@ async fn keep_writing(cluster: Conclave, writer: BusyWriter) {
         let key = format!("{}{number:02}", writer.folder);
         // During an outage the write fails, and the next one tries again.
         drop(cluster.put(&key, writer.value).ttl(TTL).send().await);
-        let wave = (clock::since(began).as_secs_f64() / WAVE_S * TAU).sin();
+        let wave = (clock::since(began).as_secs_f64() / WAVE_PERIOD_S * TAU).sin();
         sleep(writer.pause.mul_f64(1.0 - wave / 3.0)).await;
     }
 }
@@ -227,6 +227,6 @@ async fn count_orders(cluster: Conclave, next_order: Arc<Notify>) {
     loop {
         let written = cluster.put("stats/orders", orders.to_string()).send().await;
         orders += u64::from(written.is_ok());
-        drop(timeout(PAUSE, next_order.notified()).await);
+        drop(timeout(STEP_DELAY, next_order.notified()).await);
     }
 }

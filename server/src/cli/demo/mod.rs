@@ -26,7 +26,7 @@ use self::relay::PeerRelay;
 use crate::config::image::is_in_image;
 
 /// The node that founds the cluster, and so leads first. Not node0, which serves the dashboard.
-const FOUNDER: u16 = 2;
+const BOOTSTRAP_NODE: u16 = 2;
 /// Enter is ignored this soon after a letter, because people type it out of habit.
 const ENTER_DELAY: Duration = Duration::from_millis(700);
 const KEYS: &str = "
@@ -66,7 +66,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         name: format!("node{n}"),
         port: first + n,
         etcd_port: first_etcd.map(|port| port + n),
-        join: (n != FOUNDER).then_some(first + FOUNDER),
+        join: (n != BOOTSTRAP_NODE).then_some(first + BOOTSTRAP_NODE),
         folder: folder.path().join(format!("node{n}")),
         has_keyboard,
         flags: flags.clone(),

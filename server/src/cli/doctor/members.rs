@@ -15,9 +15,9 @@ use super::{Finding, paths};
 use crate::config::{Config, FormationMode, HostPort};
 
 /// Longest wait for a connection to a member. A request gets as much again.
-const ANSWER: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Tolerated clock skew. Wall clocks only affect displayed times and the age of history.
-const SKEW_MS: i128 = 1_000;
+const MAX_SKEW_MS: i128 = 1_000;
 
 /// A member's status and its wall-clock offset, with the uncertainty of the measurement.
 struct MemberSample {
@@ -29,15 +29,15 @@ struct MemberSample {
 }
 
 /// Number of connections timed. The fastest has the least queueing delay.
-const CONNECTIONS: usize = 3;
+const TIMED_CONNECTIONS: usize = 3;
 
 /// Measures the round-trip time to a node by timing TCP connects.
 async fn distance(node: &HostPort) -> Option<Duration> {
     let address = *node.resolve().await.ok()?.first()?;
     let mut shortest = None;
-    for _ in 0..CONNECTIONS {
+    for _ in 0..TIMED_CONNECTIONS {
         let began = clock::now();
-        let connect = tokio::time::timeout(ANSWER, TcpStream::connect(address));
+        let connect = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
         if let Ok(Ok(_)) = connect.await {
             let took = clock::since(began);
             shortest = Some(shortest.map_or(took, |least: Duration| least.min(took)));
@@ -48,9 +48,9 @@ async fn distance(node: &HostPort) -> Option<Duration> {
 
 /// Suggests a `-round-trip` value: the measured time plus 25%, rounded up to the next 50 ms.
 fn fitting(distance: Duration) -> Duration {
-    const STEP: u64 = 50;
+    const STEP_MS: u64 = 50;
     let ms = clock::millis(distance) * 5 / 4;
-    Duration::from_millis((ms / STEP + 1) * STEP)
+    Duration::from_millis((ms / STEP_MS + 1) * STEP_MS)
 }
 
 async fn ask(client: &MemberProbe, node: &HostPort) -> Result<MemberSample, ProbeFailure> {
@@ -69,7 +69,7 @@ pub(super) async fn status(
     client: &MemberProbe,
     node: &HostPort,
 ) -> Result<NodeStatus, ProbeFailure> {
-    let answer = client.get(node, "/api/status", 2 * ANSWER).await?;
+    let answer = client.get(node, "/api/status", 2 * CONNECT_TIMEOUT).await?;
     answer.json().map_err(|_other| {
         ProbeFailure::BadResponse("not a Conclave node, or an incompatible version".to_owned())
     })
@@ -208,7 +208,7 @@ fn judge(what: String, asked: &MemberSample, own: Option<&str>, config: &Config)
         );
         return Finding::warn(what, text);
     }
-    if ahead_ms.abs() > SKEW_MS + uncertain_ms {
+    if ahead_ms.abs() > MAX_SKEW_MS + uncertain_ms {
         return Finding::warn(
             what,
             format!("{text}: synchronise the clocks; times shown and the age of history are wrong"),

@@ -8,7 +8,7 @@ use crate::config::Config;
 
 const MIB: u64 = 1 << 20;
 /// The share of the capacity from which there is a warning, in percent.
-const NEARLY_FULL: u64 = 80;
+const WARN_PERCENT: u64 = 80;
 
 pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding {
     const WHAT: &str = "memory limit";
@@ -58,7 +58,7 @@ pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
             format!("writes that add data are refused; {text}"),
         )),
         false => {
-            (memory.used_bytes > capacity / 100 * NEARLY_FULL).then(|| Finding::warn(what, text))
+            (memory.used_bytes > capacity / 100 * WARN_PERCENT).then(|| Finding::warn(what, text))
         }
     }
 }

@@ -11,7 +11,7 @@ use super::probe::{MemberProbe, ProbeFailure};
 use crate::config::HostPort;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-const SLOW_LOOKUP: Duration = Duration::from_secs(1);
+const SLOW_LOOKUP_TIME: Duration = Duration::from_secs(1);
 /// Large enough to fill several packets, even with jumbo frames.
 const LARGE_REQUEST_BYTES: usize = 32 << 10;
 
@@ -54,7 +54,7 @@ async fn raft_port(raft: &HostPort) -> Vec<String> {
     };
     let (mut problems, mut is_reachable) = (Vec::new(), false);
     let took = clock::since(began);
-    if took > SLOW_LOOKUP {
+    if took > SLOW_LOOKUP_TIME {
         problems.push(format!(
             "resolving {raft} took {took:.1?}; check the DNS servers"
         ));

@@ -21,7 +21,7 @@ use conclave_security::security::{chosen_name, client_name, token_name};
 use conclave_shared::api::access::Permission;
 
 /// Time limit for one request, long enough to wait out an election.
-const REQUEST: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 const TOKEN_HELP: &str = "\
 Permissions (an empty PREFIX matches everything):
@@ -225,7 +225,7 @@ fn connect(addresses: &str, credentials: &CredentialFlags) -> Result<Conclave, T
         return Err(ToolError::new(Status::Usage, text));
     }
     let builder = credentials.builder(addresses)?;
-    Ok(builder.direct().timeout(REQUEST).build()?)
+    Ok(builder.direct().timeout(REQUEST_TIMEOUT).build()?)
 }
 
 pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report, ToolError> {

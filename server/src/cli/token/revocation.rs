@@ -15,8 +15,8 @@ use serde_json::json;
 use super::{RevokeFlags, connect, recorded};
 
 /// How long `revoke` waits for all members to apply the revocation.
-const APPLIED_WITHIN: Duration = Duration::from_secs(2);
-const POLL: Duration = Duration::from_millis(50);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn revoke(flags: &RevokeFlags, say: fn(&str)) -> Result<Report, ToolError> {
     let name = &flags.name;
@@ -129,10 +129,10 @@ async fn wait_for_members(
     let began = clock::now();
     loop {
         let behind = members_behind(client, revision).await;
-        if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLIED_WITHIN {
+        if behind.as_ref().is_ok_and(Vec::is_empty) || clock::since(began) >= APPLY_TIMEOUT {
             return behind;
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

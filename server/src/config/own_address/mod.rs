@@ -15,9 +15,9 @@ use self::choice::{HostChoice, NetworkFacts, ResolvedPeer};
 use super::{Config, FormationMode, HostPort};
 
 /// Time limit for resolving a peer's name. Looking up a stopped container's name may hang.
-const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum characters of the host name in a generated node name.
-const HOST_NAME_CHARACTERS: usize = 40;
+const MAX_HOST_NAME_CHARS: usize = 40;
 
 /// Where the advertised addresses come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -194,7 +194,7 @@ impl Config {
         }
         let mut host = host_name();
         host.retain(|it| it.is_ascii_alphanumeric() || it == '-');
-        host.truncate(HOST_NAME_CHARACTERS);
+        host.truncate(MAX_HOST_NAME_CHARS);
         let name = format!("{host}-{:06x}", rand::random::<u32>() >> 8);
         name.trim_start_matches('-').to_owned()
     }
@@ -211,7 +211,7 @@ fn host_name() -> String {
 
 async fn resolve_all(peers: &[HostPort]) -> Vec<ResolvedPeer> {
     let resolve = async |address: &HostPort| {
-        let found = tokio::time::timeout(LOOKUP_LIMIT, address.resolve()).await;
+        let found = tokio::time::timeout(LOOKUP_TIMEOUT, address.resolve()).await;
         let found = found.ok().and_then(Result::ok).unwrap_or_default();
         ResolvedPeer {
             address: address.clone(),

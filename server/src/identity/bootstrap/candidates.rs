@@ -16,7 +16,7 @@ use crate::identity::peer_status::who_is_at_http;
 use crate::network::ask_forming;
 
 /// Maximum number of concurrent requests.
-const AT_ONCE: usize = 16;
+const MAX_OPEN_REQUESTS: usize = 16;
 
 /// Longest wait for one node's answer, which takes up to four round trips with the handshakes. The
 /// minimum lets founders with the default `-round-trip` hear a listed read replica 300 ms away.
@@ -71,7 +71,7 @@ impl Candidates<'_> {
                 let is_unknown = |other: &&HostPort| !learnt.contains_key(&other.to_string());
                 let unknown = others.iter().filter(is_unknown);
                 let learn = unknown.map(|other| async move { (other, learn(other, config).await) });
-                let learn = stream::iter(learn).buffer_unordered(AT_ONCE);
+                let learn = stream::iter(learn).buffer_unordered(MAX_OPEN_REQUESTS);
                 let results: Vec<_> = learn.collect().await;
                 for (other, result) in results {
                     match result {
@@ -94,7 +94,7 @@ impl Candidates<'_> {
             let reply = ask_forming(&raft, question, limit, security).await;
             (raft, name, reply)
         });
-        let asks = stream::iter(asks).buffer_unordered(AT_ONCE);
+        let asks = stream::iter(asks).buffer_unordered(MAX_OPEN_REQUESTS);
         let results: Vec<_> = asks.collect().await;
         for (raft, name, result) in results {
             match result {

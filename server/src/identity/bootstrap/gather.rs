@@ -23,13 +23,13 @@ use crate::identity::parts::NodeParts;
 use crate::running::RunningNode;
 
 /// Pause between polling rounds.
-const PAUSE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a node with `-discover` listens for an existing cluster before it may form one.
-const LISTEN: Duration = Duration::from_secs(2);
+const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
 /// The same with `-expect 1`, while a discovered node is starting or does not answer.
-const LISTEN_LONG: Duration = Duration::from_secs(10);
+const LONG_DISCOVERY_WAIT: Duration = Duration::from_secs(10);
 /// Timeout of one join attempt, after which polling resumes.
-const TRY: Duration = Duration::from_secs(5);
+const JOIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The reason given to peers that connect, or try to add this node, during bootstrap.
 const NOT_JOINABLE: &str = "it was started with -cluster or -discover and has no cluster yet; \
                             to add it by hand, start it with -join instead";
@@ -84,7 +84,7 @@ pub(super) async fn gather(
             listening_since = clock::now();
         } else if let Some(text) = reason_to_listen(parts, &round, clock::since(listening_since)) {
             report_waiting(parts, &mut last, &text, &round.problems);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             continue;
         }
         let PollRound { replies, problems } = round;
@@ -98,7 +98,7 @@ pub(super) async fn gather(
             SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
                 let targets = targets(&members);
-                let through = JoinOptions::new(&targets, TRY);
+                let through = JoinOptions::new(&targets, JOIN_ATTEMPT_TIMEOUT);
                 match invitation::join(parts, &storage, through, own).await {
                     Ok(started) => return Ok(Some(started)),
                     Err(failed) => {
@@ -113,7 +113,7 @@ pub(super) async fn gather(
                 parts.peers.wait(Reason::new(Cause::Joining, NOT_JOINABLE));
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -135,9 +135,9 @@ fn reason_to_listen(parts: &NodeParts<'_>, round: &PollRound, silence: Duration)
         ));
     }
     let limit = if founds_alone && !round.problems.is_empty() {
-        LISTEN_LONG
+        LONG_DISCOVERY_WAIT
     } else {
-        LISTEN
+        DISCOVERY_WAIT
     };
     (silence < limit).then(|| "listening for an existing cluster".to_owned())
 }

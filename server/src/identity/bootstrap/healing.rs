@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use conclave_base::runtime::{self, clock};
-use conclave_core::node::{Invitation, Node, Reason, SILENT, VotingMode};
+use conclave_core::node::{DEAD_TIMEOUT, Invitation, Node, Reason, VotingMode};
 use conclave_core::raft::NodeId;
 use conclave_core::storage::{DataDirectory, HealingRecord, Identity, Storage};
 use conclave_shared::MemberAddress;
@@ -26,13 +26,13 @@ use crate::config::HostPort;
 use crate::identity::parts::{NodeParts, peer_flags};
 use crate::running::{RunningNode, voting_mode};
 
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Time beyond `-join-timeout` while the leader waits to be sure that the old id is unreachable.
-const EXTRA_JOIN_TIME: Duration = SILENT.saturating_mul(2);
+const EXTRA_JOIN_TIME: Duration = DEAD_TIMEOUT.saturating_mul(2);
 /// Minimum time for one join, which must not fail only because `-join-timeout` is short.
-const JOIN_TIME: Duration = Duration::from_secs(10);
+const MIN_JOIN_TIME: Duration = Duration::from_secs(10);
 /// Interval between checks whether the old files are still there.
-const LEFTOVER_POLL: Duration = Duration::from_secs(2);
+const LEFTOVER_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why the old id cannot be replaced now.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ fn explain(findings: &Findings) -> String {
             format!("the cluster has the member of its name at another address, {address}")
         }
         NameHolder::Recent | NameHolder::Silent => {
-            format!("the member of its name has not been silent to the leader for {SILENT:?}")
+            format!("the member of its name has not been silent to the leader for {DEAD_TIMEOUT:?}")
         }
     }
 }
@@ -165,7 +165,7 @@ pub(crate) async fn heal(
                 .set_starting(Reason::new(Cause::Healing, waiting));
             reported = Some(obstacle);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -204,7 +204,7 @@ impl Healer<'_> {
 
     async fn join(&self, permit: &HealingPermit) -> Result<RunningNode, NotJoined> {
         let targets = join_targets(&permit.peers);
-        let through = JoinOptions::new(&targets, self.parts.config.join_timeout.max(JOIN_TIME));
+        let through = JoinOptions::new(&targets, self.parts.config.join_timeout.max(MIN_JOIN_TIME));
         let accept = async |invitation: &Invitation| {
             if invitation.cluster != self.old.cluster {
                 let error = anyhow!(
@@ -283,6 +283,6 @@ pub(crate) async fn report_leftovers(node: Node, directory: PathBuf) {
             ahead: record.ahead,
             advice,
         }));
-        runtime::sleep(LEFTOVER_POLL).await;
+        runtime::sleep(LEFTOVER_POLL_INTERVAL).await;
     }
 }

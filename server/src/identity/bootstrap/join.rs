@@ -16,11 +16,11 @@ use crate::identity::http_client::{self, HttpFailure};
 use crate::network::{AskError, ask_to_join};
 
 /// Delay between retries.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long a restarted member waits for the leader to contact it.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of one join request, including the membership change.
-const ANSWER: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why this node was not added.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ impl NotAdded {
 
 /// How long leaders may keep failing to reach this node before its address counts as wrong. Allows
 /// for brief outages.
-const REACHED_WITHIN: Duration = Duration::from_secs(10);
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One member's response to a join request.
 enum JoinAnswer {
@@ -150,7 +150,7 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
     };
     let successor = Successor::of(config);
     let ask = |target, deadline| ask_as(&successor, config, target, &request, deadline);
-    let mut answer = ask_until(&request.raft, through, REACHED_WITHIN, ask).await;
+    let mut answer = ask_until(&request.raft, through, UNREACHABLE_TIMEOUT, ask).await;
     if let Err(NotAdded::Refused {
         code: Some(ErrorCode::NameInUse),
         reason,
@@ -182,7 +182,7 @@ pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
             let left = until.saturating_duration_since(clock::now());
             match answer {
                 Err(error) if error.may_be_temporary() && !left.is_zero() => {
-                    tokio::time::sleep(PAUSE.min(left)).await;
+                    tokio::time::sleep(RETRY_DELAY.min(left)).await;
                     answer = again(left).await;
                 }
                 answer => return answer,
@@ -273,7 +273,7 @@ async fn ask_until<'a, A: Future<Output = JoinAnswer>>(
                 last,
             });
         }
-        tokio::time::sleep(PAUSE.min(left)).await;
+        tokio::time::sleep(RETRY_DELAY.min(left)).await;
     }
 }
 
@@ -319,7 +319,7 @@ async fn ask_one(
 ) -> JoinAnswer {
     let left = deadline
         .saturating_duration_since(clock::now())
-        .clamp(PAUSE, ANSWER);
+        .clamp(RETRY_DELAY, REQUEST_TIMEOUT);
     match tokio::time::timeout(left, ask_http(target, request, security)).await {
         Err(_elapsed) => JoinAnswer::Later("the request timed out".to_owned()),
         Ok(Ok(result)) => result,
@@ -401,7 +401,7 @@ mod tests {
         }
 
         async fn ask(&self, limit: Duration) -> Result<usize, String> {
-            self.ask_reached_within(limit, REACHED_WITHIN).await
+            self.ask_reached_within(limit, UNREACHABLE_TIMEOUT).await
         }
 
         async fn ask_reached_within(
@@ -463,7 +463,7 @@ mod tests {
     #[tokio::test]
     async fn an_outcome_that_stays_unknown_is_asked_for_until_the_time_is_over() {
         let member = FakeMember::start(std::iter::repeat(ErrorCode::OutcomeUnknown)).await;
-        let error = member.ask(4 * PAUSE).await.unwrap_err();
+        let error = member.ask(4 * RETRY_DELAY).await.unwrap_err();
         assert!(error.contains("could not join within 1s"), "{error}");
         assert!(error.ends_with("not this time"), "{error}");
         assert!(!error.starts_with("after 1:"), "{error}");
@@ -489,7 +489,7 @@ mod tests {
         let refusals = nobody_leads.chain([ErrorCode::NotWaiting]);
         let member = FakeMember::start(refusals).await;
         let limit = Duration::from_secs(20);
-        let request_count = member.ask_reached_within(limit, 2 * PAUSE).await;
+        let request_count = member.ask_reached_within(limit, 2 * RETRY_DELAY).await;
         assert_eq!(request_count, Ok(6));
     }
 
@@ -497,7 +497,7 @@ mod tests {
     async fn a_node_that_is_never_reached_has_another_address() {
         let member = FakeMember::start(std::iter::repeat(ErrorCode::NotWaiting)).await;
         let limit = Duration::from_secs(20);
-        let result = member.ask_reached_within(limit, 2 * PAUSE).await;
+        let result = member.ask_reached_within(limit, 2 * RETRY_DELAY).await;
         let error = result.unwrap_err();
         assert!(error.contains("refused the join: not this time"), "{error}");
         assert!(error.contains("-raddr"), "{error}");
@@ -517,7 +517,7 @@ mod tests {
     async fn a_name_that_this_node_has_itself_is_no_refusal() {
         let until = clock::now() + Duration::from_secs(20);
         let in_use = || async { refused(ErrorCode::NameInUse) };
-        let added = tokio::time::sleep(3 * PAUSE);
+        let added = tokio::time::sleep(3 * RETRY_DELAY);
         let request_count = AtomicUsize::new(0);
         let again = |_left| {
             request_count.fetch_add(1, Ordering::Relaxed);
@@ -539,7 +539,7 @@ mod tests {
         for code in [ErrorCode::NameInUse, ErrorCode::NotWaiting] {
             let never = std::future::pending();
             let no = || async move { refused(code) };
-            let until = clock::now() + 2 * PAUSE;
+            let until = clock::now() + 2 * RETRY_DELAY;
             let error = ask_on(no(), never, |_left| no(), until).await;
             assert!(error.unwrap_err().may_be_temporary());
         }

@@ -1,6 +1,6 @@
 //! Lets a node with `-join` wait for its name, whose holder has just stopped.
 //!
-//! The leader frees a name after [`SILENT`] without contact, and refuses it until then, whether or not
+//! The leader frees a name after [`DEAD_TIMEOUT`] without contact, and refuses it until then, whether or not
 //! the holder runs. A node that waited beside a running holder could evict that member at its next
 //! reboot. So the wait ends once the leader's status shows an answer of the holder, or a holder that
 //! this node may not replace.
@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use conclave_base::runtime::clock;
-use conclave_core::node::{SILENT, VotingMode};
+use conclave_core::node::{DEAD_TIMEOUT, VotingMode};
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::join::{self, JoinOptions, NotAdded};
@@ -20,9 +20,9 @@ use crate::running::voting_mode;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// A predecessor that is still stopping may answer for this long after the first refusal.
-const STOP_ALLOWANCE: Duration = Duration::from_secs(2);
+const STOP_GRACE_TIME: Duration = Duration::from_secs(2);
 /// Without the leader's status, a name that is refused for this long counts as that of a running member.
-const MAX_WAIT_WITHOUT_STATUS: Duration = SILENT.saturating_add(Duration::from_secs(5));
+const MAX_WAIT_WITHOUT_STATUS: Duration = DEAD_TIMEOUT.saturating_add(Duration::from_secs(5));
 
 /// As [`join::ask`], but repeats a request whose name may soon be free, within `through.limit`.
 pub(super) async fn ask(parts: &NodeParts<'_>, through: JoinOptions<'_>) -> Result<(), NotAdded> {
@@ -45,7 +45,7 @@ pub(super) async fn ask(parts: &NodeParts<'_>, through: JoinOptions<'_>) -> Resu
         }
         if !has_logged {
             tracing::warn!(
-                "cannot join yet: waiting until the member `{}` has been unreachable for {SILENT:?}",
+                "cannot join yet: waiting until the member `{}` has been unreachable for {DEAD_TIMEOUT:?}",
                 config.name
             );
             has_logged = true;
@@ -87,5 +87,5 @@ fn is_running(leader: &NodeStatus, holder: &MemberAddress, waited: Duration) -> 
     // `silent_ms` would not do: it restarts at each election, without an answer.
     let progress = leader.followers.iter().find(|it| it.id == holder.id);
     let last_answer = progress.and_then(|it| it.last_ack_ms);
-    last_answer.is_some_and(|age| Duration::from_millis(age) + STOP_ALLOWANCE < waited)
+    last_answer.is_some_and(|age| Duration::from_millis(age) + STOP_GRACE_TIME < waited)
 }

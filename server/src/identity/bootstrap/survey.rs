@@ -22,7 +22,7 @@ use super::evidence::IdFault;
 
 /// How long the tasks of a stopped node may take to close its log.
 const LOG_CLOSE_WAIT: Duration = Duration::from_secs(5);
-const LOG_CLOSE_PAUSE: Duration = Duration::from_millis(10);
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The contents of a data directory.
 pub(crate) struct Survey {
@@ -181,7 +181,7 @@ pub(crate) async fn open(
             Err(OpenError::Other(error))
                 if error.kind() == io::ErrorKind::WouldBlock && clock::now() < until =>
             {
-                tokio::time::sleep(LOG_CLOSE_PAUSE).await;
+                tokio::time::sleep(LOG_POLL_INTERVAL).await;
             }
             opened => return opened,
         }

@@ -16,12 +16,12 @@ use crate::identity::peer_status::who_is_at;
 use crate::running::RunningNode;
 
 /// Timeout for each check that delays serving clients.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Polling intervals: for this node's state, and for the other nodes.
-const POLL: Duration = Duration::from_millis(50);
-const AGAIN: Duration = Duration::from_secs(1);
+const STATE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const PEER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of polling rounds without a response.
-const QUESTIONS: usize = 60;
+const MAX_POLL_ROUNDS: usize = 60;
 
 /// Refuses to start an empty one-node cluster if the flags point to another cluster. Runs before
 /// clients are served.
@@ -34,12 +34,12 @@ pub(crate) async fn refuse(config: &Config, started: &RunningNode) -> anyhow::Re
     if members_named(config).is_empty() || started.wait_for_membership().await.len() > 1 {
         return Ok(());
     }
-    let members = runtime::timeout(ANSWERED_WITHIN, members(config)).await;
+    let members = runtime::timeout(CHECK_TIMEOUT, members(config)).await;
     let own = node.status().cluster_id;
     let Some(other) = foreign(members.unwrap_or_default(), &own) else {
         return Ok(());
     };
-    let until = clock::now() + ANSWERED_WITHIN;
+    let until = clock::now() + CHECK_TIMEOUT;
     let mut status = node.status();
     // The key and lock counts are only reliable on a leader that has applied its whole log.
     while status.known_leader() != Some(node.name()) || status.applied_index < status.last_log_index
@@ -47,7 +47,7 @@ pub(crate) async fn refuse(config: &Config, started: &RunningNode) -> anyhow::Re
         if clock::now() >= until {
             return Ok(());
         }
-        runtime::sleep(POLL).await;
+        runtime::sleep(STATE_POLL_INTERVAL).await;
         status = node.status();
     }
     if status.keys > 0 || status.locks > 0 {
@@ -67,10 +67,10 @@ pub(crate) async fn warn(config: Config, node: Node) {
     if members_named(&config).is_empty() {
         return;
     }
-    for _ in 0..QUESTIONS {
+    for _ in 0..MAX_POLL_ROUNDS {
         let members = members(&config).await;
         if members.is_empty() {
-            runtime::sleep(AGAIN).await;
+            runtime::sleep(PEER_POLL_INTERVAL).await;
             continue;
         }
         let own = node.status().cluster_id;

@@ -21,7 +21,7 @@ use crate::identity::peer_status::{who_is_at_http, who_is_at_raft};
 use crate::running::RunningNode;
 
 /// Longest wait for one peer's answer.
-const ANSWER: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type MoveResult = Result<JoinOutcome, ServiceError>;
 
@@ -217,12 +217,12 @@ async fn check(
 
 /// Returns the cluster of the node at an HTTP or Raft address.
 async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>, String> {
-    let raft = match who_is_at_http(parts.config, target, ANSWER).await {
+    let raft = match who_is_at_http(parts.config, target, RESPONSE_TIMEOUT).await {
         Ok(here) => here.raft,
         Err(GetFailure::Http(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => target.to_string(),
         Err(failure) => return Err(failure.to_string()),
     };
-    match who_is_at_raft(parts.config, &raft, ANSWER).await {
+    match who_is_at_raft(parts.config, &raft, RESPONSE_TIMEOUT).await {
         Ok(reply) => Ok(reply.cluster().map(|cluster| cluster.to_string())),
         Err(error) => Err(error.to_string()),
     }

@@ -19,7 +19,7 @@ use super::stray_http;
 use crate::network::wire::{Connection, HelloAck, framed, send, set_socket_options};
 
 /// Maximum size of the set of logged refusals. The set is cleared when full.
-const REFUSALS: usize = 256;
+const MAX_LOGGED_REFUSALS: usize = 256;
 
 pub(super) struct PeerAdmission {
     security: Option<Arc<NodeSecurity>>,
@@ -115,7 +115,7 @@ impl PeerAdmission {
     /// logged only once.
     pub(in crate::network) fn is_first(&self, from: NodeId, reason: &str) -> bool {
         let mut refusals = self.refusals.lock();
-        if refusals.len() >= REFUSALS {
+        if refusals.len() >= MAX_LOGGED_REFUSALS {
             refusals.clear();
         }
         refusals.insert((from, reason.to_owned()))

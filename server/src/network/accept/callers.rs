@@ -12,7 +12,7 @@ use crate::network::PeerAddress;
 use crate::network::wire::{FirstFrame, Handshake};
 
 /// Maximum callers kept; the least recently seen is evicted.
-const MOST: usize = 16;
+const MAX_CALLERS: usize = 16;
 /// Upper bound of `host:port`, since anyone can dial a node without a secret.
 const ADDRESS_BYTES: usize = 300;
 
@@ -46,7 +46,7 @@ impl RaftCallers {
         if seen.len() == before {
             self.has_new.notify_one();
         }
-        seen.truncate(MOST - 1);
+        seen.truncate(MAX_CALLERS - 1);
         seen.push_front((caller, clock::now()));
     }
 

@@ -14,9 +14,9 @@ use crate::network::wire::Purpose;
 
 /// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one
 /// for heartbeats and one for votes.
-const SESSIONS: usize = 4;
+const MAX_SESSIONS: usize = 4;
 /// The same for all callers without an id together. Every member may be starting at once.
-const SESSIONS_WITHOUT_ID: usize = 64;
+const MAX_SESSIONS_WITHOUT_ID: usize = 64;
 
 #[derive(Debug)]
 struct Session {
@@ -57,8 +57,8 @@ impl Sessions {
         // A cancelled session may still be in the list.
         let others: Vec<_> = all.iter().filter(same).collect();
         let most = match from {
-            NO_MEMBER => SESSIONS_WITHOUT_ID,
-            _ => SESSIONS,
+            NO_MEMBER => MAX_SESSIONS_WITHOUT_ID,
+            _ => MAX_SESSIONS,
         };
         let surplus = (others.len() + 1).saturating_sub(most);
         for oldest in others.into_iter().take(surplus) {
@@ -103,7 +103,7 @@ mod tests {
         tokio::task::yield_now().await;
         let mut others = vec![tokio::spawn(begin(2, Purpose::Append))];
         others.push(tokio::spawn(begin(1, Purpose::Control)));
-        for _ in 1..SESSIONS {
+        for _ in 1..MAX_SESSIONS {
             others.push(tokio::spawn(begin(1, Purpose::Append)));
         }
         tokio::task::yield_now().await;

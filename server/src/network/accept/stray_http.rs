@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 const HEAD_BYTES: usize = 64 << 10;
-const HEADERS: usize = 100;
+const MAX_HEADERS: usize = 100;
 /// Paths that a node requests, without a `User-Agent`, from an address that may be an HTTP or a
 /// Raft port. These requests must get no HTTP response: nodes of every version switch to the peer
 /// protocol only if the connection closes without one.
@@ -26,7 +26,7 @@ pub(super) async fn looks_like_http(stream: &TcpStream) -> io::Result<bool> {
 pub(super) async fn read_method(stream: &mut TcpStream) -> io::Result<Option<String>> {
     let mut head = Vec::with_capacity(1 << 10);
     while head.len() < HEAD_BYTES && stream.read_buf(&mut head).await? > 0 {
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS];
+        let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut request = httparse::Request::new(&mut headers);
         if request
             .parse(&head)

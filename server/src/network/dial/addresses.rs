@@ -13,7 +13,7 @@ use super::restarts::MemberProcesses;
 use crate::network::wire::{Introduction, LocalNode};
 
 /// Maximum number of reported addresses that a node records before it knows the membership.
-const REPORTS_BEFORE_MEMBERSHIP: usize = 64;
+const MAX_EARLY_REPORTS: usize = 64;
 
 /// Current addresses, from the membership and from handshakes. openraft keeps the client that it
 /// created when a node was added, so every new connection looks up the address here. Clones share
@@ -166,8 +166,7 @@ impl Addresses {
         // Without a secret anyone can send a handshake, so record addresses only for member ids.
         // A joining node is the exception: the leader connects before it sends a membership, and
         // the first one, from a snapshot, may list the leader at an old address.
-        let is_joining =
-            inner.members.is_empty() && inner.reported.len() < REPORTS_BEFORE_MEMBERSHIP;
+        let is_joining = inner.members.is_empty() && inner.reported.len() < MAX_EARLY_REPORTS;
         if is_joining || inner.members.contains_key(&id) {
             inner.reported.insert(id, reported);
         }
@@ -245,7 +244,7 @@ mod tests {
             addresses.note(id, "new:5", None);
         }
         let reports = addresses.inner.read().reported.len();
-        assert_eq!(reports, REPORTS_BEFORE_MEMBERSHIP);
+        assert_eq!(reports, MAX_EARLY_REPORTS);
         addresses.set(BTreeMap::new());
         addresses.set([(1, member("old:5"))].into());
         assert_eq!(addresses.candidates(1, None), ["new:5", "old:5"]);

@@ -25,15 +25,15 @@ use crate::network::wire::{
 };
 
 /// Maximum concurrent connection attempts per member.
-const ATTEMPTS: usize = 6;
+const MAX_OPEN_ATTEMPTS: usize = 6;
 /// Time limit for all attempts together; the next caller then starts over.
-pub(in crate::network) const DIAL: Duration = Duration::from_secs(10);
+pub(in crate::network) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new connection stays open if no caller takes it.
-const KEPT: Duration = Duration::from_secs(2);
+const MAX_UNUSED_AGE: Duration = Duration::from_secs(2);
 /// Pause after a member could not be reached.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Pause after the node at a member's address refused the handshake.
-const REFUSED_PAUSE: Duration = Duration::from_millis(500);
+const REFUSED_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Dials members using this node's identity. Clones share their state.
 ///
@@ -168,14 +168,14 @@ async fn run_dial(
     dials: Weak<Mutex<DialTable>>,
 ) {
     let reach = shared.reach(to, added_as.as_ref(), purpose);
-    let result = match tokio::time::timeout(DIAL, reach).await {
+    let result = match tokio::time::timeout(DIAL_TIMEOUT, reach).await {
         Ok(result) => result,
         Err(_elapsed) => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
     };
     let stays = match &result {
-        Ok(_) => KEPT,
-        Err(failure) if failure.refused_at.is_some() => REFUSED_PAUSE,
-        Err(_) => PAUSE,
+        Ok(_) => MAX_UNUSED_AGE,
+        Err(failure) if failure.refused_at.is_some() => REFUSED_RETRY_DELAY,
+        Err(_) => RETRY_DELAY,
     };
     let result = result.map_err(|failure| (failure.error.kind(), reason_of(&failure.error)));
     *outcome.result.lock() = Some(result);
@@ -206,7 +206,7 @@ impl DialContext {
             if candidates.is_empty() {
                 return Err(io::Error::other("the node is not a member").into());
             }
-            if attempts.len() < ATTEMPTS {
+            if attempts.len() < MAX_OPEN_ATTEMPTS {
                 let address = candidates[turn % candidates.len()].clone();
                 // A slow link gets more time with each attempt.
                 let limit = head_start * u32::try_from(turn + 4).unwrap_or(u32::MAX).min(14);

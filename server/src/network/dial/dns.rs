@@ -19,13 +19,13 @@ use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 /// Delay before the next address is tried in parallel (RFC 8305, section 5).
-const HEAD_START: Duration = Duration::from_millis(100);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(100);
 /// How long a lookup result is cached.
-const FRESH: Duration = Duration::from_secs(1);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 /// Maximum addresses tried per name.
-const ADDRESSES: usize = 16;
+const MAX_ADDRESSES: usize = 16;
 /// Maximum cached names. The cache is cleared when full.
-const NAMES: usize = 1_024;
+const MAX_CACHED_NAMES: usize = 1_024;
 
 type LookupResult = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
@@ -51,7 +51,7 @@ pub(crate) async fn connect(address: &str) -> io::Result<TcpStream> {
     }
     let known = with_name(address, |name| name.addresses.clone());
     let mut trying = pin!(race(&known));
-    let connected = match tokio::time::timeout(HEAD_START, &mut trying).await {
+    let connected = match tokio::time::timeout(NEXT_ADDRESS_DELAY, &mut trying).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(failure)) => race_others(address, &known).await.unwrap_or(Err(failure)),
         Err(_elapsed) => {
@@ -68,7 +68,7 @@ pub(crate) async fn connect(address: &str) -> io::Result<TcpStream> {
     with_name(address, |name| {
         name.addresses.retain(|other| *other != worked);
         name.addresses.insert(0, worked);
-        name.addresses.truncate(ADDRESSES);
+        name.addresses.truncate(MAX_ADDRESSES);
     });
     // Another node may have taken over the cached address. The next connection uses the new lookup.
     let address = address.to_owned();
@@ -101,7 +101,7 @@ pub(in crate::network) fn forget(address: &str) {
 
 fn with_name<T>(address: &str, change: impl FnOnce(&mut DnsEntry) -> T) -> T {
     let mut names = NAMES_KNOWN.lock();
-    if names.len() >= NAMES && !names.contains_key(address) {
+    if names.len() >= MAX_CACHED_NAMES && !names.contains_key(address) {
         names.clear();
     }
     change(names.entry(address.to_owned()).or_default())
@@ -110,7 +110,7 @@ fn with_name<T>(address: &str, change: impl FnOnce(&mut DnsEntry) -> T) -> T {
 /// Resolves a name, using the cached result if it is fresh.
 async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
     let lookup = with_name(address, |name| {
-        let is_fresh = name.answered.is_some_and(|at| clock::since(at) < FRESH);
+        let is_fresh = name.answered.is_some_and(|at| clock::since(at) < CACHE_TTL);
         if is_fresh && !name.addresses.is_empty() {
             return future::ready(Ok(name.addresses.clone())).boxed().shared();
         }
@@ -137,7 +137,7 @@ fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
             let first = name.addresses.first().copied();
             name.addresses.clone_from(found);
             name.addresses.sort_by_key(|one| Some(*one) != first);
-            name.addresses.truncate(ADDRESSES);
+            name.addresses.truncate(MAX_ADDRESSES);
         });
         found.map_err(Arc::new)
     };
@@ -167,7 +167,7 @@ pub(super) async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
         }
         let ended = match rest.len() {
             0 => attempts.next().await,
-            _ => match tokio::time::timeout(HEAD_START, attempts.next()).await {
+            _ => match tokio::time::timeout(NEXT_ADDRESS_DELAY, attempts.next()).await {
                 Ok(ended) => ended,
                 Err(_elapsed) => continue,
             },
@@ -241,7 +241,7 @@ mod tests {
         let replaced = async {
             while connect(&name).await.unwrap().peer_addr().unwrap() != wanted {
                 old.accept().await.unwrap();
-                tokio::time::sleep(HEAD_START).await;
+                tokio::time::sleep(NEXT_ADDRESS_DELAY).await;
             }
         };
         let replaced = tokio::time::timeout(Duration::from_secs(10), replaced).await;

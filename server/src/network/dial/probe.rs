@@ -20,7 +20,7 @@ use crate::network::wire::{Handshake, HelloAck, LocalNode, Purpose, within};
 /// Most probes at one time. A further probe waits within the time for its lookup.
 const MAX_PROBES: usize = 16;
 /// The time limits do not shrink with a `-round-trip` below the default.
-const MIN_STALL: Duration = Duration::from_secs(1);
+const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Probes addresses for one member. Clones share the limit.
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ impl Prober {
     }
 
     async fn probe(&self, id: NodeId, address: &str) -> io::Result<bool> {
-        let limit = MIN_STALL.max(self.local.stall());
+        let limit = MIN_STALL_TIMEOUT.max(self.local.stall());
         // A starting node waits for the result, also if its listed address leads nowhere.
         let (found, _permit) = within(limit / 4, self.look_up(address)).await?;
         let stream = within(limit / 4, dns::race(&found)).await?;

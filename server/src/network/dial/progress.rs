@@ -10,17 +10,17 @@ use tokio::net::TcpStream;
 
 /// Timeout multiplier once the peer has received everything: it may still be working, for example
 /// on a slow disk.
-const WORK: u32 = 10;
+const WORK_TIMEOUT_FACTOR: u32 = 10;
 /// Number of progress checks within one stall timeout.
-pub(in crate::network) const LOOKS: u32 = 4;
+pub(in crate::network) const CHECKS_PER_STALL: u32 = 4;
 /// Fewest bytes between two checks that count as a transfer. Fewer may be a trickle of small requests.
-const MIN_TRANSFER: u64 = 16_000;
+const MIN_TRANSFER_BYTES: u64 = 16_000;
 
 /// Returns whether two samples in a row show a long message on its way.
 const fn shows_transfer(before: SocketCounts, now: SocketCounts) -> bool {
     // After an idle sample, the acknowledged bytes may belong to requests that were answered long ago.
     let was_busy = before.waiting > 0 && now.waiting > 0;
-    was_busy && now.taken.saturating_sub(before.taken) >= MIN_TRANSFER
+    was_busy && now.taken.saturating_sub(before.taken) >= MIN_TRANSFER_BYTES
 }
 
 /// Tracks the send progress of one connection.
@@ -49,16 +49,16 @@ impl Movement {
 
     /// Returns whether to abandon a connection whose reply has been outstanding since `since`. True
     /// if sending has stalled for `limit`, or if the peer received everything but has been silent
-    /// for `WORK` times `limit`. Call [`LOOKS`] times per `limit`.
+    /// for `WORK_TIMEOUT_FACTOR` times `limit`. Call [`CHECKS_PER_STALL`] times per `limit`.
     pub(in crate::network) fn has_ended(&mut self, since: Instant, limit: Duration) -> bool {
         let is_sending = self.look();
         let still = clock::since(self.moved.max(since));
         // Without kernel counters, use the long timeout so that a slow link is not taken for a
         // broken one.
-        still >= limit * if is_sending { 1 } else { WORK }
+        still >= limit * if is_sending { 1 } else { WORK_TIMEOUT_FACTOR }
     }
 
-    /// Returns whether pending data has made no progress for `limit`. Call [`LOOKS`] times per
+    /// Returns whether pending data has made no progress for `limit`. Call [`CHECKS_PER_STALL`] times per
     /// `limit` while sending.
     pub(in crate::network) fn is_blocked(&mut self, limit: Duration) -> bool {
         let is_sending = self.look();
@@ -100,7 +100,7 @@ impl Movement {
         let mut future = std::pin::pin!(future);
         let began = clock::now();
         loop {
-            match tokio::time::timeout(limit / LOOKS, &mut future).await {
+            match tokio::time::timeout(limit / CHECKS_PER_STALL, &mut future).await {
                 Ok(result) => return result,
                 Err(_elapsed) if self.has_ended(began, limit) => {
                     return Err(std::io::ErrorKind::TimedOut.into());

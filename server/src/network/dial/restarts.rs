@@ -10,7 +10,7 @@ use conclave_core::raft::NodeId;
 use serde::{Deserialize, Serialize};
 
 /// Most processes that are remembered, and most restarts that wait to be taken. The oldest go first.
-const LIMIT: usize = 256;
+const MAX_ENTRIES: usize = 256;
 
 /// This node's time from one start to its stop.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +85,7 @@ impl MemberProcesses {
 }
 
 fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
-    if queue.len() == LIMIT {
+    if queue.len() == MAX_ENTRIES {
         queue.pop_front();
     }
     queue.push_back(item);

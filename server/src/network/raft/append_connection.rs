@@ -11,7 +11,7 @@ use futures::stream::{self, SplitStream};
 use futures::{SinkExt, StreamExt};
 
 use super::messages::decode_append_reply;
-use crate::network::dial::progress::{LOOKS, Movement};
+use crate::network::dial::progress::{CHECKS_PER_STALL, Movement};
 use crate::network::wire::{AppendReply, AppendRequest, Connection, encode};
 
 /// Longest time between two checks of a connection, so that progress shows before commits count as stalled.
@@ -54,7 +54,7 @@ struct ReplyReader {
 impl ReplyReader {
     /// Returns `None` when the connection closes.
     async fn next(&mut self) -> Option<io::Result<AppendReply>> {
-        let interval = (self.stall / LOOKS).min(MAX_CHECK_INTERVAL);
+        let interval = (self.stall / CHECKS_PER_STALL).min(MAX_CHECK_INTERVAL);
         loop {
             if let Ok(frame) = tokio::time::timeout(interval, self.frames.next()).await {
                 self.movement.record_progress();

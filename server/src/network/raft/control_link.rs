@@ -19,7 +19,7 @@ use crate::network::wire::{
 };
 
 /// Maximum outstanding replies. Further requests wait.
-const UNDER_WAY: usize = 64;
+const MAX_IN_FLIGHT: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct ControlLink {
@@ -70,7 +70,7 @@ impl ControlLink {
         consensus: &Consensus,
     ) -> io::Result<(ControlReply, SyncReport)> {
         let freshness = || consensus.freshness();
-        while self.unanswered >= UNDER_WAY {
+        while self.unanswered >= MAX_IN_FLIGHT {
             self.answer().await?;
         }
         let request = match request {

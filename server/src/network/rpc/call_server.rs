@@ -23,13 +23,13 @@ use super::calls::{WRITE_BYTES, put_frame, split, write_and_flush};
 use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode};
 
 /// Maximum requests handled concurrently per peer.
-const CONCURRENT: usize = 4_096;
+const MAX_OPEN_REQUESTS: usize = 4_096;
 /// While values of this size wait for the connection, a read gets an index instead of its value.
 const QUEUED_VALUE_BYTES: usize = 256 << 10;
 /// A value of up to this size is always sent: it takes no more room than the rest of its reply.
 const SMALL_VALUE_BYTES: usize = 64;
 /// How long a stopped node keeps replying, while its peers discover the new leader.
-const GOODBYE: Duration = Duration::from_millis(100);
+const STOP_GRACE_TIME: Duration = Duration::from_millis(100);
 
 /// Serves requests concurrently and replies in any order. Shortly after `over` is cancelled, stops
 /// reading and returns once the last reply is written.
@@ -43,16 +43,16 @@ pub(in crate::network) async fn serve_calls(
     let frames = FramedRead::new(reader, codec().new_codec());
     let ended = async {
         over.cancelled().await;
-        tokio::time::sleep(GOODBYE).await;
+        tokio::time::sleep(STOP_GRACE_TIME).await;
     };
     let mut frames = std::pin::pin!(frames.take_until(ended));
-    let (replies, others) = mpsc::channel(CONCURRENT);
-    let (renewal_replies, renewals) = mpsc::channel(CONCURRENT);
+    let (replies, others) = mpsc::channel(MAX_OPEN_REQUESTS);
+    let (renewal_replies, renewals) = mpsc::channel(MAX_OPEN_REQUESTS);
     let outgoing = OutgoingReplies { renewals, others };
     let queued = Arc::new(QueuedValues::default());
     let writer = write_replies(writer, outgoing, queued.clone());
     let writer = AbortOnDropHandle::new(tokio::spawn(writer));
-    let permits = Arc::new(Semaphore::new(CONCURRENT));
+    let permits = Arc::new(Semaphore::new(MAX_OPEN_REQUESTS));
     while let Some(frame) = frames.next().await {
         let CallFrame { number, request } = decode(&frame?)?;
         let takes_index = !reads_token_key(&request);
@@ -224,7 +224,7 @@ mod tests {
     fn many_short_values_fill_a_link_as_a_few_large_ones_do() {
         for (bytes, expected) in [(500_000, 1), (1_024, 256), (128, 2_048)] {
             let queued = QueuedValues::default();
-            let sent = (0..CONCURRENT).filter(|_| queued.admit(bytes, true));
+            let sent = (0..MAX_OPEN_REQUESTS).filter(|_| queued.admit(bytes, true));
             assert_eq!(sent.count(), expected);
             assert!(queued.admit(SMALL_VALUE_BYTES, true));
             assert!(queued.admit(bytes, false), "a revocation is always sent");

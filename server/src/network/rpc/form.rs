@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
-    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose, receive,
-    send, within,
+    Connection, FormFrame, FormReply, HANDSHAKE_TIMEOUT, Handshake, HelloAck, LocalNode, Purpose,
+    receive, send, within,
 };
 
 /// Handles formation requests in every phase of the node.
@@ -61,7 +61,7 @@ pub(in crate::network) async fn answer(
     answer: &FormHandler,
 ) -> io::Result<()> {
     send(&mut connection, &HelloAck::Welcome).await?;
-    let question: FormFrame = within(HANDSHAKE, receive(&mut connection)).await?;
+    let question: FormFrame = within(HANDSHAKE_TIMEOUT, receive(&mut connection)).await?;
     let reply: FormReply = answer(question).await;
     send(&mut connection, &reply).await
 }

@@ -15,8 +15,8 @@ use conclave_security::security::{NodeSecurity, is_secret_mismatch};
 
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
-    HANDSHAKE, Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode, Purpose,
-    receive, send, within,
+    HANDSHAKE_TIMEOUT, Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode,
+    Purpose, receive, send, within,
 };
 
 /// Time allowed for the invited node to persist its identity and start Raft.
@@ -33,7 +33,7 @@ pub(super) async fn invite(
         reason,
     };
     let hello = Handshake::new(Purpose::Invite, &local, 0);
-    let (mut connection, answer) = within(HANDSHAKE, dial(&raft_address, &hello, &local))
+    let (mut connection, answer) = within(HANDSHAKE_TIMEOUT, dial(&raft_address, &hello, &local))
         .await
         .map_err(|error| not_waiting(format!("cannot connect: {error}")))?;
     let (member, has) = match answer.message.clone() {

@@ -16,10 +16,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::call_server::serve_calls;
 use crate::network::Peers;
-use crate::network::wire::{Connection, HANDSHAKE, Purpose};
+use crate::network::wire::{Connection, HANDSHAKE_TIMEOUT, Purpose};
 
 /// Pause before reconnecting.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The newest unused callback connection from each member; clones share them.
 #[derive(Debug, Clone, Default)]
@@ -111,7 +111,7 @@ pub(crate) async fn offer_callbacks(
                 // The first reply may arrive before `leads` shows the election.
                 loop {
                     answer(peers, member, handler.clone()).await;
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RECONNECT_DELAY).await;
                     if !leads() {
                         break member;
                     }
@@ -124,7 +124,7 @@ pub(crate) async fn offer_callbacks(
 /// Connects to a member and serves its requests until the connection closes.
 async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
     let dialler = &peers.dialler;
-    let connected = dialler.connect(member, None, Purpose::Callback, HANDSHAKE);
+    let connected = dialler.connect(member, None, Purpose::Callback, HANDSHAKE_TIMEOUT);
     let ended = match connected.await {
         Ok(connection) => serve_calls(connection, member, handler, &CancellationToken::new()).await,
         Err(error) => Err(error),

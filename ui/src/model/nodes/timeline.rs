@@ -1,7 +1,7 @@
 //! The earlier outages, restarts and leader changes that a node has seen, as the rows of a list.
 
 use conclave_shared::api::timeline::{
-    ClusterChange, ClusterChangeKind, ClusterTimeline, KEPT_CHANGES,
+    ClusterChange, ClusterChangeKind, ClusterTimeline, MAX_KEPT_CHANGES,
 };
 
 use crate::model::text::length;
@@ -143,7 +143,7 @@ fn is_election(leader: &ClusterChange, timeline: &ClusterTimeline) -> bool {
         return !leader.found_at_start || last.node != leader.node;
     }
     let has_restarted = before(leader, timeline).any(|it| it.kind == ClusterChangeKind::Restart);
-    !leader.found_at_start && (has_restarted || timeline.changes.len() >= KEPT_CHANGES)
+    !leader.found_at_start && (has_restarted || timeline.changes.len() >= MAX_KEPT_CHANGES)
 }
 
 fn end_of(change: &ClusterChange) -> u64 {

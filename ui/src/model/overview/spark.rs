@@ -1,6 +1,6 @@
 //! The small chart of the load: which samples it shows, and its SVG paths.
 
-use conclave_shared::api::metrics::RANGE_S;
+use conclave_shared::api::metrics::MAX_RANGE_S;
 
 /// The chart's size in its own units. The page stretches it.
 pub const WIDTH: usize = 1_000;
@@ -12,7 +12,7 @@ const MAX_POINTS: u64 = 60;
 /// a point for each second.
 #[must_use]
 pub fn range_and_step(uptime_ms: u64) -> (u64, u64) {
-    let range = (uptime_ms / 1_000 + 5).min(RANGE_S);
+    let range = (uptime_ms / 1_000 + 5).min(MAX_RANGE_S);
     (range, range.div_ceil(MAX_POINTS))
 }
 

@@ -1,6 +1,6 @@
 //! State shared by the charts: samples, crosshair, and polling once a second.
 
-use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
+use conclave_shared::api::metrics::{MAX_RANGE_S, MetricsSeries};
 use leptos::prelude::*;
 
 use crate::{
@@ -65,7 +65,7 @@ impl MetricsScreen {
     /// Returns the time range selected in the URL, seconds.
     pub(super) fn range_s(self) -> u64 {
         let is_long = self.range.with(|range| range.as_deref() == Some("15m"));
-        if is_long { RANGE_S } else { SHORT_RANGE_S }
+        if is_long { MAX_RANGE_S } else { SHORT_RANGE_S }
     }
 
     /// Calls `read` with the samples; `None` until the first samples arrive.

@@ -24,7 +24,7 @@ const BLOCK_BYTES: usize = 2 * super::HEADER_BYTES as usize;
 /// What a field counts in addition to its name and value (RFC 7541 §4.1).
 const FIELD_BYTES: usize = 32;
 /// Most fields in a block. The decoder cannot be stopped, and builds a table for each Huffman text.
-const BLOCK_FIELDS: usize = 128;
+const MAX_BLOCK_FIELDS: usize = 128;
 const PRIORITY_BYTES: usize = 5;
 
 const HEADERS: u8 = 1;
@@ -122,7 +122,7 @@ impl AuthorityFilter {
 
 /// Returns `None` if a block is cut off or has too many fields (RFC 7541 §6).
 fn skip_fields(mut block: &[u8]) -> Option<()> {
-    for _ in 0..BLOCK_FIELDS {
+    for _ in 0..MAX_BLOCK_FIELDS {
         let Some(first) = block.first() else { break };
         let (index_mask, is_literal) = match first.leading_zeros() {
             0 => (0x7f, false),

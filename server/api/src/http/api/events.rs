@@ -8,7 +8,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::BytesMut;
 use conclave_core::events::{ChangeKind, Filter, Rendering};
-use conclave_core::node::watch::heartbeat::HEARTBEAT;
+use conclave_core::node::watch::heartbeat::HEARTBEAT_INTERVAL;
 use conclave_core::node::watch::{StatePart, WatchEvent, WatchRequest};
 use conclave_shared::api::events;
 use conclave_shared::{MemberAddress, limits};
@@ -26,9 +26,10 @@ use crate::http::waiting::WaitPolicy;
 use crate::serving::Edge;
 
 /// Maximum number of prefixes per stream.
-const PREFIXES: usize = 32;
+const MAX_PREFIXES: usize = 32;
 /// The heartbeat intervals that a client may request.
-const HEARTBEATS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
+const HEARTBEAT_INTERVALS: RangeInclusive<Duration> =
+    Duration::from_millis(500)..=Duration::from_secs(60);
 
 /// `GET /api/events?prefix=&types=&since=&values=&heartbeat=&on_compacted=snapshot&require_leader=`.
 pub(crate) async fn events(
@@ -111,10 +112,10 @@ pub(super) fn types(text: Option<&str>) -> Result<(Vec<ChangeKind>, bool), Failu
 fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
     match given {
         None | Some(Some("false")) => Ok(None),
-        Some(None | Some("true")) => Ok(Some(HEARTBEAT)),
+        Some(None | Some("true")) => Ok(Some(HEARTBEAT_INTERVAL)),
         Some(Some(text)) => {
             let interval = extract::duration("heartbeat", text)?;
-            if !HEARTBEATS.contains(&interval) {
+            if !HEARTBEAT_INTERVALS.contains(&interval) {
                 return Err(Failure::invalid(
                     "`heartbeat` must be between 500ms and 60s",
                 ));
@@ -126,9 +127,9 @@ fn heartbeat(given: Option<Option<&str>>) -> Result<Option<Duration>, Failure> {
 
 pub(super) fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> {
     let prefixes = params.take_all("prefix")?;
-    if prefixes.len() > PREFIXES {
+    if prefixes.len() > MAX_PREFIXES {
         return Err(Failure::invalid(format!(
-            "more than {PREFIXES} prefixes in one stream"
+            "more than {MAX_PREFIXES} prefixes in one stream"
         )));
     }
     if prefixes

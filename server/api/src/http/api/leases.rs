@@ -20,7 +20,7 @@ use crate::serving::Edge;
 
 const LEASES: &str = "/api/leases/";
 /// Keys that a listing shows of each lease.
-const LISTED_KEYS: usize = 3;
+const MAX_LISTED_KEYS: usize = 3;
 /// A page ends once its keys have this many bytes. JSON and Base64 can make them seven times as long.
 const PAGE_KEY_BYTES: usize = 1 << 20;
 
@@ -149,7 +149,7 @@ pub(crate) async fn list(State(edge): State<Edge>, uri: Uri) -> Result<Response,
             && key_bytes < PAGE_KEY_BYTES
             && let Some(lease) = leases.next()
         {
-            let lease = info(state, lease, &caller, LISTED_KEYS);
+            let lease = info(state, lease, &caller, MAX_LISTED_KEYS);
             key_bytes += lease.keys.iter().flatten().map(String::len).sum::<usize>();
             shown.push(lease);
         }

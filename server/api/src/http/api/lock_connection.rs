@@ -27,13 +27,13 @@ use crate::serving::{ConnectionFlags, Edge};
 /// How long bytes to the holder of a lock may stay unacknowledged.
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of pings on a connection that holds a lock.
-const PING: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest wait for `lost` to be written, before the lock is released.
 const LOST_WAIT: Duration = Duration::from_secs(1);
 /// The connection is closed a second or more after its token ends, and `lost` must come first.
 const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Room for `not_granted`, `granted`, `lost` and one ping, so that no event waits for the client.
-const QUEUED_EVENTS: usize = 4;
+const MAX_QUEUED_EVENTS: usize = 4;
 
 /// Acquires or queues for a lock, and keeps the session alive while the connection is open.
 pub(super) async fn hold(
@@ -87,7 +87,7 @@ async fn open(
             render::rejected(&Key::bound(name.as_bytes()), answer.value, answer.meta)
         }
     })?;
-    let (events, mut queue) = mpsc::channel(QUEUED_EVENTS);
+    let (events, mut queue) = mpsc::channel(MAX_QUEUED_EVENTS);
     let connection = HoldConnection {
         edge: edge.clone(),
         name,
@@ -151,7 +151,7 @@ impl HoldConnection {
                         self.send_granted(token);
                     }
                 }
-                () = tokio::time::sleep(PING) => self.send_ping(),
+                () = tokio::time::sleep(PING_INTERVAL) => self.send_ping(),
             }
         }
         self.send_lost().await;
@@ -163,7 +163,7 @@ impl HoldConnection {
     }
 
     fn send_ping(&self) {
-        if self.events.capacity() == QUEUED_EVENTS {
+        if self.events.capacity() == MAX_QUEUED_EVENTS {
             let now_ms = conclave_base::runtime::clock::wall_ms();
             self.send(frame("ping", &HoldPing { now_ms }));
         }

@@ -33,7 +33,7 @@ use crate::serving::browser::origin::is_from_a_browser;
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
 /// A page ends with the lock that brings it to this many holders and waiters.
-const PAGE_CLAIMS: usize = 10_000;
+const MAX_PAGE_CLAIMS: usize = 10_000;
 
 /// Returns the lock name from the path (with `/` escaped as `%2F`) or from `?name=`. Giving both is
 /// an error.
@@ -139,7 +139,7 @@ fn page(state: &conclave_state::State, prefix: &str, start: &str, limit: usize) 
     let locks = state.locks().from(from);
     let mut claims = 0;
     for (name, lock) in locks.take_while(|(name, _)| name.starts_with(prefix)) {
-        if list.locks.len() == limit || claims >= PAGE_CLAIMS {
+        if list.locks.len() == limit || claims >= MAX_PAGE_CLAIMS {
             list.next = Some(name.to_string());
             break;
         }

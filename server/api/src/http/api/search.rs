@@ -10,11 +10,11 @@ use regex::bytes::{Regex, RegexBuilder};
 use crate::http::render::{ListDetail, envelope_ref};
 
 /// Maximum number of names that one request compares.
-const SCANNED_NAMES: u64 = 100_000;
+const MAX_SCANNED_NAMES: u64 = 100_000;
 /// A request ends once it has compared values of this size.
 const SCANNED_VALUE_BYTES: usize = 32 << 20;
 /// Characters of a search text that its pattern has. With thousands, matching could take quadratic time.
-const PATTERN_CHARS: usize = 64;
+const MAX_PATTERN_CHARS: usize = 64;
 
 /// A search among the keys with a prefix.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ impl KeySearch<'_> {
             }
             let is_full =
                 page.keys.len() >= self.limit || (bytes > self.bytes && !page.keys.is_empty());
-            if page.scanned == SCANNED_NAMES
+            if page.scanned == MAX_SCANNED_NAMES
                 || scanned_bytes > SCANNED_VALUE_BYTES
                 || (found.is_some() && is_full)
             {
@@ -104,7 +104,7 @@ struct SearchText {
 
 impl SearchText {
     fn new(text: &str) -> Self {
-        let start: String = text.chars().take(PATTERN_CHARS).collect();
+        let start: String = text.chars().take(MAX_PATTERN_CHARS).collect();
         let pattern = RegexBuilder::new(&regex::escape(&start))
             .case_insensitive(true)
             .build();
@@ -154,7 +154,7 @@ mod tests {
     fn a_search_ends_at_its_scan_limit_and_continues_there() {
         let mut state = State::restore(7, 0, 0);
         let value = Arc::new(record(b"v", "text/plain"));
-        let names = (0..SCANNED_NAMES).map(|n| format!("a/{n:06}"));
+        let names = (0..MAX_SCANNED_NAMES).map(|n| format!("a/{n:06}"));
         for name in names.chain(["b/ÄRGER".to_owned()]) {
             state.restore_key(&Key::try_from(&*name).unwrap(), value.clone());
         }
@@ -171,7 +171,10 @@ mod tests {
             let page = page.body(7, 0, ListDetail::KeysOnly);
             (page.keys.len(), page.scanned, page.next_start)
         };
-        assert_eq!(from(b""), (0, Some(SCANNED_NAMES), Some("b/ÄRGER".into())));
+        assert_eq!(
+            from(b""),
+            (0, Some(MAX_SCANNED_NAMES), Some("b/ÄRGER".into()))
+        );
         assert_eq!(from("b/ÄRGER".as_bytes()), (1, Some(1), None));
     }
 }

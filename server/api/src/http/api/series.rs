@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
-use conclave_shared::api::metrics::{RANGE_S, STEP_S};
+use conclave_shared::api::metrics::{MAX_RANGE_S, MAX_STEP_S};
 use http::{StatusCode, Uri};
 
 use crate::http::error::Failure;
@@ -23,8 +23,8 @@ pub(crate) async fn series(State(edge): State<Edge>, uri: Uri) -> Result<Respons
 }
 
 fn window(params: &mut Params<'_>) -> Result<(u64, u64), Failure> {
-    let range_s = seconds(params, "range", RANGE_S)?.unwrap_or(RANGE_S);
-    let step_s = seconds(params, "step", STEP_S)?.unwrap_or(1);
+    let range_s = seconds(params, "range", MAX_RANGE_S)?.unwrap_or(MAX_RANGE_S);
+    let step_s = seconds(params, "step", MAX_STEP_S)?.unwrap_or(1);
     if step_s > range_s {
         return Err(Failure::invalid(format!(
             "`step` ({step_s} s) is longer than `range` ({range_s} s)"

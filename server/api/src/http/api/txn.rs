@@ -28,7 +28,7 @@ use crate::serving::Edge;
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
 /// results would delay that thread's other connections.
-const SHORT: usize = 256 << 10;
+const MAX_INLINE_BYTES: usize = 256 << 10;
 /// Estimated size of one result without its value.
 const RESULT_BYTES: usize = 128;
 
@@ -81,7 +81,7 @@ pub(crate) async fn transact(
         };
         render::json_with_meta(StatusCode::OK, &shown, &meta)
     };
-    if bytes <= SHORT {
+    if bytes <= MAX_INLINE_BYTES {
         return render();
     }
     drop(share);
@@ -112,7 +112,7 @@ fn returned_bytes(result: &TxnResult) -> usize {
 
 /// Parses a transaction, a long one off the connection's thread.
 async fn checked(body: Bytes) -> Result<TxnCommand, Failure> {
-    let is_short = body.len() <= SHORT;
+    let is_short = body.len() <= MAX_INLINE_BYTES;
     let parse = move || transaction(&json::parse_operations(&body, limits::TXN_OPERATIONS)?);
     if is_short {
         parse()

@@ -27,7 +27,7 @@ use crate::multi::{Content, context, distinct};
 use crate::serving::Edge;
 
 /// Maximum number of peers in one request.
-const PEERS: usize = 64;
+const MAX_PEERS: usize = 64;
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/keys/";
@@ -124,9 +124,9 @@ async fn try_join(edge: &Edge, request: Request) -> Result<JoinOutcome, Failure>
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
     let YzmaJoin { peers } = body::read_json(edge, &parts.headers, body).await?;
-    if !(1..=PEERS).contains(&peers.len()) {
+    if !(1..=MAX_PEERS).contains(&peers.len()) {
         return Err(Failure::invalid(format!(
-            "`Peers` must have 1 to {PEERS} addresses"
+            "`Peers` must have 1 to {MAX_PEERS} addresses"
         )));
     }
     if let Some(peer) = peers.iter().find(|peer| !members::is_address(peer)) {

@@ -13,7 +13,7 @@ use crate::serving::{Edge, Threads, accept_clients};
 use requests::HttpConnection;
 
 /// How often the state views kept for abandoned paged listings are released.
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
 ///
@@ -27,7 +27,7 @@ pub async fn serve(
 ) {
     let sweep = async {
         loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
+            tokio::time::sleep(SWEEP_INTERVAL).await;
             let edge = edge.clone();
             drop(tokio::task::spawn_blocking(move || edge.sweep()));
         }

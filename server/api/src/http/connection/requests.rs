@@ -32,7 +32,7 @@ use crate::http::service::{RequestService, service_for};
 use crate::serving::{ClientStream, ConnectionFlags, DefaultLabel, Edge, is_due};
 
 /// Time that a running request gets to finish after its token has expired or was revoked.
-const TOKEN_GRACE: Duration = Duration::from_secs(1);
+const TOKEN_GRACE_TIME: Duration = Duration::from_secs(1);
 
 /// Limit of a connection's buffers. They stay as large as its largest request has made them.
 const BUFFER_BYTES: usize = 128 << 10;
@@ -163,7 +163,7 @@ impl HttpConnection {
             self.stop
                 .run_until_cancelled(token_ended)
                 .await
-                .map_or(options.stop_grace, |()| TOKEN_GRACE)
+                .map_or(options.stop_grace, |()| TOKEN_GRACE_TIME)
         };
         let ended = tokio::select! {
             ended = connection.as_mut() => Some(ended),

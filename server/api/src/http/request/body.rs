@@ -18,7 +18,7 @@ use crate::http::error::Failure;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 
 /// Limits concurrent decompression. A small body can expand to megabytes.
-static DECODERS: Semaphore = Semaphore::const_new(8);
+static DECODER_PERMITS: Semaphore = Semaphore::const_new(8);
 
 /// Reads a whole body, and decompresses it according to its headers. The caller keeps the share of
 /// the request budget for as long as it holds the body or anything made from it.
@@ -41,7 +41,7 @@ pub(crate) async fn read(
         Some(share) => share,
         None => budget.reserve(limits::BODY_BYTES).await?,
     };
-    let turn = DECODERS.acquire().await;
+    let turn = DECODER_PERMITS.acquire().await;
     let decoded = runtime::blocking(move || {
         let _turn = turn;
         let decoded = content_encoding::decode(&layers, bytes)?;

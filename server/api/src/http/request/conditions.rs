@@ -12,7 +12,7 @@ use super::params::Params;
 use crate::http::error::Failure;
 
 /// Maximum number of entity tags in one header of a write.
-const TAGS: usize = 64;
+const MAX_TAGS: usize = 64;
 
 /// Takes the condition of a write from its headers (RFC 9110 §13.1) and parameters.
 ///
@@ -139,10 +139,10 @@ impl Tags {
             return Ok(Some(Self::Any));
         }
         let revisions: Vec<_> = tags.iter().copied().filter_map(revision).collect();
-        if revisions.is_empty() || tags.len() > TAGS || tags.contains(&"*") {
+        if revisions.is_empty() || tags.len() > MAX_TAGS || tags.contains(&"*") {
             let tags = tags.join(", ");
             return Err(Failure::invalid(format!(
-                "header `{name}` is `{tags}`; expected `*`, or up to {TAGS} revisions such as \"7\""
+                "header `{name}` is `{tags}`; expected `*`, or up to {MAX_TAGS} revisions such as \"7\""
             )));
         }
         Ok(Some(Self::Revisions(revisions)))

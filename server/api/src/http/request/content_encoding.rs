@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderName};
 use crate::http::error::Failure;
 
 /// Maximum number of nested content encodings.
-const LAYERS: usize = 4;
+const MAX_ENCODINGS: usize = 4;
 /// First byte of large-window brotli, which HTTP does not allow. Decoding it can take 1 GiB of
 /// memory.
 const BROTLI_LARGE_WINDOW: u8 = 0x11;
@@ -54,9 +54,9 @@ pub(super) fn of(headers: &HeaderMap) -> Result<Vec<Compression>, Failure> {
             }
         }
     }
-    if layers.len() > LAYERS {
+    if layers.len() > MAX_ENCODINGS {
         return Err(Failure::invalid(format!(
-            "`Content-Encoding` has more than {LAYERS} encodings"
+            "`Content-Encoding` has more than {MAX_ENCODINGS} encodings"
         )));
     }
     Ok(layers)

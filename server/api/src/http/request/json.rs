@@ -19,7 +19,7 @@ const ERROR_BYTES: usize = 512;
 const VALUES_PER_OPERATION: usize = 18;
 const MIN_VALUES: usize = 4_096;
 /// Deepest nesting, as in the parser.
-const DEPTH: usize = 128;
+const MAX_DEPTH: usize = 128;
 /// Longest string in an object body. The largest value in base64 has 1.4 MiB.
 const STRING_BYTES: usize = 2 * limits::VALUE_BYTES;
 
@@ -63,7 +63,7 @@ fn check_size(text: &str, most: usize) -> Result<(), Failure> {
     let mut depth = 0_usize;
     while let Some(byte) = bytes.next() {
         match (byte, &mut string) {
-            (b'[' | b'{', None) if depth == DEPTH => {
+            (b'[' | b'{', None) if depth == MAX_DEPTH => {
                 return Err(malformed(text.as_bytes(), "it is nested too deeply"));
             }
             (b']' | b'}', None) => depth = depth.saturating_sub(1),

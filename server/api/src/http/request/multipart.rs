@@ -9,7 +9,7 @@ use http::header::CONTENT_DISPOSITION;
 use crate::http::error::Failure;
 
 /// Maximum number of fields in one form.
-const FIELDS: usize = 1_000;
+const MAX_FIELDS: usize = 1_000;
 
 /// One field of a form.
 #[derive(Debug)]
@@ -32,9 +32,9 @@ pub(super) fn fields(content_type: &str, body: Bytes) -> Result<Vec<FormField>, 
             "the multipart form cannot be read: {error}; let the client set Content-Type and its boundary"
         ))
     })?;
-    if fields.len() > FIELDS {
+    if fields.len() > MAX_FIELDS {
         return Err(Failure::invalid(format!(
-            "the form has more than {FIELDS} fields"
+            "the form has more than {MAX_FIELDS} fields"
         )));
     }
     Ok(fields)
@@ -44,7 +44,7 @@ async fn parse(content_type: &str, body: Bytes) -> multer::Result<Vec<FormField>
     let boundary = multer::parse_boundary(content_type)?;
     let mut form = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
     let mut fields = Vec::new();
-    while fields.len() <= FIELDS
+    while fields.len() <= MAX_FIELDS
         && let Some(field) = form.next_field().await?
     {
         fields.push(FormField {

@@ -12,7 +12,7 @@ use percent_encoding::percent_decode_str;
 use crate::http::error::Failure;
 
 /// Maximum number of parameters per request.
-const MOST: usize = 64;
+const MAX_PARAMS: usize = 64;
 /// The parameter that libraries such as jQuery add to get past caches. It has no meaning.
 const CACHE_BUSTER: &str = "_";
 
@@ -40,9 +40,9 @@ impl<'q> Params<'q> {
             .split('&')
             .filter(|pair| !pair.is_empty())
         {
-            if params.len() == MOST {
+            if params.len() == MAX_PARAMS {
                 return Err(Failure::invalid(format!(
-                    "more than {MOST} query parameters"
+                    "more than {MAX_PARAMS} query parameters"
                 )));
             }
             let (name, value) = match pair.split_once('=') {
@@ -69,9 +69,9 @@ impl<'q> Params<'q> {
     ///
     /// 400 for too many parameters.
     pub(crate) fn add(&mut self, name: String, value: String) -> Result<(), Failure> {
-        if self.0.len() >= MOST {
+        if self.0.len() >= MAX_PARAMS {
             return Err(Failure::invalid(format!(
-                "more than {MOST} form fields and query parameters"
+                "more than {MAX_PARAMS} form fields and query parameters"
             )));
         }
         self.0.push(Param {

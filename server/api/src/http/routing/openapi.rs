@@ -144,7 +144,7 @@ impl DocumentBuilder {
         if let Some(media) = row.body {
             operation["requestBody"] = json!({
                 "required": matches!(media, Media::Json(_)),
-                "content": content(&[media], &mut self.requests),
+                "content": bodies_by_media_type(&[media], &mut self.requests),
             });
         }
         operation
@@ -190,7 +190,7 @@ impl DocumentBuilder {
         json!({
             "description": StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()),
             "headers": headers.map(|header| (header.name, described(header))).collect::<Value>(),
-            "content": content(media, &mut self.responses),
+            "content": bodies_by_media_type(media, &mut self.responses),
         })
     }
 
@@ -199,7 +199,7 @@ impl DocumentBuilder {
             .iter()
             .map(|code| format!("- `{code}`: {}", code.meaning()))
             .collect();
-        let mut content = content(other_bodies, &mut self.responses);
+        let mut content = bodies_by_media_type(other_bodies, &mut self.responses);
         // The description lists the codes. Generators cannot narrow an enumeration with `allOf`.
         content["application/problem+json"]["schema"] =
             self.responses.subschema_for::<Problem>().into();
@@ -223,7 +223,7 @@ fn security(needs: Needs) -> Value {
 }
 
 /// Describes the possible bodies by media type.
-fn content(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
+fn bodies_by_media_type(bodies: &[Media], generator: &mut SchemaGenerator) -> Value {
     let mut types = BTreeMap::<&str, Vec<Value>>::new();
     let mut add = |name, mut value: Value| {
         if let Ok(schema) = <&mut Schema>::try_from(&mut value) {

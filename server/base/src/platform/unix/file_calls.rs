@@ -23,7 +23,7 @@ pub(in crate::platform) const UNSUPPORTED_CODES: [i32; 2] =
     [Errno::NOTSUP.raw_os_error(), Errno::NOTTY.raw_os_error()];
 const SET_GROUP_ID: u32 = 0o2000;
 /// The rights of the group and of all other users.
-const SHARED: u32 = 0o077;
+const SHARED_MODE_BITS: u32 = 0o077;
 
 pub(in crate::platform) fn open_directory(path: &Path) -> io::Result<File> {
     File::open(path)
@@ -108,10 +108,14 @@ pub fn keep_folder_private(path: &Path) -> io::Result<()> {
 }
 
 fn revoke_shared_rights(path: &Path, found: &Metadata) -> io::Result<()> {
-    if found.is_symlink() || found.uid() != super::user_id() || found.mode() & SHARED == 0 {
+    if found.is_symlink() || found.uid() != super::user_id() || found.mode() & SHARED_MODE_BITS == 0
+    {
         return Ok(());
     }
-    fs::set_permissions(path, Permissions::from_mode(found.mode() & !SHARED))
+    fs::set_permissions(
+        path,
+        Permissions::from_mode(found.mode() & !SHARED_MODE_BITS),
+    )
 }
 
 /// Returns the command that makes a file private. `quoted` quotes a path for a POSIX shell.

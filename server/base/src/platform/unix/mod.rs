@@ -21,7 +21,7 @@ use super::Interface;
 
 /// The open-file limits to request, in order; macOS may refuse more than 10,240. A node needs one
 /// descriptor per 4 MiB of log, and one per client.
-const FILES: [u64; 2] = [65_536, 10_240];
+const OPEN_FILE_LIMITS: [u64; 2] = [65_536, 10_240];
 /// Where systems keep their authorities: Debian, Red Hat, and macOS or Alpine.
 pub const SYSTEM_AUTHORITIES: [&str; 3] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -35,7 +35,7 @@ pub const PROTECTED_VARIABLES: &str = "";
 pub fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     let before = limit.current.unwrap_or(u64::MAX);
-    for wanted in FILES {
+    for wanted in OPEN_FILE_LIMITS {
         let most = limit.maximum.unwrap_or(wanted).min(wanted);
         limit.current = Some(most);
         // Best effort: if every attempt fails, the current limit stays.

@@ -16,7 +16,7 @@ use windows_permissions::utilities::current_process_sid;
 use windows_permissions::wrappers::{GetNamedSecurityInfo, SetNamedSecurityInfo, SetSecurityInfo};
 use windows_permissions::{Ace, LocalBox, SecurityDescriptor};
 
-use crate::platform::files::{PRIVATE, PRIVATE_FOLDER};
+use crate::platform::files::{PRIVATE_FILE_MODE, PRIVATE_FOLDER_MODE};
 
 /// Too many open files, a sharing or lock violation, a pending deletion, and a mapped file.
 pub(in crate::platform) const BUSY_CODES: [i32; 5] = [4, 32, 33, 303, 1224];
@@ -108,7 +108,11 @@ pub fn mode_of(path: &Path) -> io::Result<u32> {
             .filter_map(|at| list.get_ace(at))
             .any(lets_all_read)
     });
-    Ok(if is_public { default_mode() } else { PRIVATE })
+    Ok(if is_public {
+        default_mode()
+    } else {
+        PRIVATE_FILE_MODE
+    })
 }
 
 pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
@@ -122,7 +126,7 @@ pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     let parts = SecurityInformation::Dacl | SecurityInformation::ProtectedDacl;
     let list = descriptor.dacl();
     SetNamedSecurityInfo(path, SE_FILE_OBJECT, parts, None, None, list, None)?;
-    if mode_of(path)? != PRIVATE {
+    if mode_of(path)? != PRIVATE_FILE_MODE {
         // Wine has added the parent's entries. This call inherits nothing, but reaches no child.
         let mut file = File::options()
             .access_mode(WRITE_DAC)
@@ -146,7 +150,7 @@ pub const fn default_mode() -> u32 {
 pub const fn keep_new_files_private() {}
 
 pub fn keep_folder_private(path: &Path) -> io::Result<()> {
-    set_mode(path, PRIVATE_FOLDER)
+    set_mode(path, PRIVATE_FOLDER_MODE)
 }
 
 #[must_use]

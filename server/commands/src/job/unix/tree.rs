@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
 
 /// Limit of the searches for processes to pause. Those of another user cannot be paused.
-const PAUSE_ROUNDS: usize = 8;
+const MAX_PAUSE_ROUNDS: usize = 8;
 
 /// The descendants at one moment. Parents come first, so that a shell gets a signal before it can
 /// see the end of its running step and start the next.
@@ -41,7 +41,7 @@ impl Descendants {
     /// that starts after the search would escape, so the processes are paused. They then need KILL or CONT.
     pub(super) fn to_end(is_left_out: fn(&ProcessEntry) -> bool) -> Self {
         let mut all = Self::without(is_left_out);
-        for _ in (0..PAUSE_ROUNDS).filter(|_| !tracks_children()) {
+        for _ in (0..MAX_PAUSE_ROUNDS).filter(|_| !tracks_children()) {
             all.signal(Signal::STOP);
             let paused = std::mem::replace(&mut all, Self::without(is_left_out));
             if all == paused {

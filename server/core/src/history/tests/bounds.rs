@@ -94,6 +94,6 @@ async fn a_reader_does_not_wait_for_the_pause_of_a_quiet_history() {
             history.reached(world.revision).await;
         }
     };
-    let limit = PAUSES * crate::history::QUIET_GATHER;
+    let limit = PAUSES * crate::history::QUIET_BATCH_DELAY;
     conclave_base::runtime::timeout(limit, reads).await.unwrap();
 }

@@ -11,7 +11,7 @@ use openraft::{ChangeMembers, Precondition};
 
 use super::submit::propose_error;
 use super::{Consensus, Facts, MembershipVersion, ProposeError};
-use crate::raft::timeouts::MEMBERSHIP_COMMIT;
+use crate::raft::timeouts::MEMBERSHIP_COMMIT_WAIT;
 use crate::raft::{LogId, Member, NodeId};
 
 /// Longest wait for a committed change to appear in this node's `Facts`.
@@ -118,7 +118,7 @@ impl Consensus {
             last_membership_log_id: on.0,
         };
         let changing = self.raft.change_membership_if(change, false, [unchanged]);
-        let limit = MEMBERSHIP_COMMIT + self.syncs.allowance();
+        let limit = MEMBERSHIP_COMMIT_WAIT + self.syncs.allowance();
         match runtime::timeout(limit, changing).await {
             Ok(Err(error)) => {
                 let now = *self

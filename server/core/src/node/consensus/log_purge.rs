@@ -9,7 +9,7 @@ use super::{Consensus, Facts};
 use crate::raft::{NodeId, RaftOptions};
 
 /// Factor by which the usual retention grows while a follower is catching up.
-const PATIENCE: u64 = 4;
+const CATCH_UP_FACTOR: u64 = 4;
 
 /// The state of the task that purges the log.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ impl LogPurger {
         };
         (
             leaving(&mut self.near, keep),
-            leaving(&mut self.far, PATIENCE * keep),
+            leaving(&mut self.far, CATCH_UP_FACTOR * keep),
         )
     }
 

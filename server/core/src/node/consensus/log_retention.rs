@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use super::Consensus;
 
 /// Lowest threshold for starting a snapshot by entry count.
-const LEAST_ENTRIES: u64 = 250_000;
+const MIN_SNAPSHOT_ENTRIES: u64 = 250_000;
 
 /// The log after the last snapshot, and what a new snapshot would cost.
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +25,7 @@ impl SnapshotBacklog {
     /// take a bounded share of the work. Entries are limited too: each takes memory in the log's
     /// index, and replaying one at a restart costs several times as much as loading a key.
     pub(in crate::node) fn is_due(self, least_bytes: u64) -> bool {
-        let has_many_entries = self.entries > LEAST_ENTRIES.max(self.keys / 4);
+        let has_many_entries = self.entries > MIN_SNAPSHOT_ENTRIES.max(self.keys / 4);
         self.bytes > least_bytes && (self.bytes > 2 * self.snapshot_bytes || has_many_entries)
     }
 }

@@ -12,7 +12,7 @@ use crate::raft::CAUGHT_UP_ENTRIES;
 const LITTLE_BYTES: u64 = 1 << 20;
 /// Entries applied within this time count as in flight rather than as lag, whatever their size.
 /// Extended on high-latency networks.
-const ON_ITS_WAY: Duration = Duration::from_secs(1);
+const IN_FLIGHT_TIME: Duration = Duration::from_secs(1);
 
 /// A sample of this node's applied index.
 #[derive(Debug, Clone, Copy)]
@@ -27,7 +27,7 @@ struct LogMark {
 #[derive(Debug)]
 pub(super) struct RecentLog {
     /// Oldest first. Spans at most [`CAUGHT_UP_ENTRIES`] entries plus those applied within
-    /// [`ON_ITS_WAY`].
+    /// [`IN_FLIGHT_TIME`].
     marks: VecDeque<LogMark>,
     /// Bytes applied since startup, as of the last sample.
     bytes: u64,
@@ -40,7 +40,7 @@ impl RecentLog {
         Self {
             marks: VecDeque::new(),
             bytes: 0,
-            on_its_way: ON_ITS_WAY.max(answer),
+            on_its_way: IN_FLIGHT_TIME.max(answer),
         }
     }
 
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn who_lacks_few_entries_of_a_megabyte_lacks_much() {
         let (log, now) = log((1..=60).map(|index| (index, MIB)));
-        let later = now + ON_ITS_WAY;
+        let later = now + IN_FLIGHT_TIME;
         for (matched, lacks_little) in [(0, false), (1, false), (58, false), (60, true)] {
             assert_eq!(
                 log.lacks_little(matched, 0, later),
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn who_lacks_few_small_entries_lacks_little() {
         let (log, now) = log((1..=5_000).map(|index| (index, 100)));
-        let later = now + ON_ITS_WAY;
+        let later = now + IN_FLIGHT_TIME;
         for (matched, lacks_little) in [(0, false), (3_900, false), (4_100, true), (4_999, true)] {
             assert_eq!(
                 log.lacks_little(matched, 0, later),
@@ -153,17 +153,17 @@ mod tests {
         assert!(behind(90_000), "0.9 s behind");
         assert!(!behind(110_000), "1.1 s behind");
         assert!(log.marks.len() <= 22, "{}", log.marks.len());
-        let after = now + ON_ITS_WAY;
+        let after = now + IN_FLIGHT_TIME;
         assert!(!log.lacks_little(410_000, 0, after), "no progress for 1 s");
     }
 
     #[test]
     fn a_member_that_was_added_after_a_burst_lacks_all_of_it() {
         let (mut log, mut now) = log([(10, 100)]);
-        now += 5 * ON_ITS_WAY;
+        now += 5 * IN_FLIGHT_TIME;
         log.note(50 * MIB, 60, now);
         log.note(50 * MIB + 100, 62, now + Duration::from_millis(50));
-        let soon = now + ON_ITS_WAY / 2;
+        let soon = now + IN_FLIGHT_TIME / 2;
         assert!(log.lacks_little(20, 5, soon), "joined before the burst");
         assert!(!log.lacks_little(20, 62, soon), "joined after the burst");
         assert!(log.lacks_little(62, 62, soon));
@@ -173,6 +173,6 @@ mod tests {
     fn a_batch_that_is_being_applied_counts_as_lacking() {
         // A batch's bytes are counted before its last index is published.
         let (log, now) = log([(5, 500), (10, 50 * MIB), (60, 0)]);
-        assert!(!log.lacks_little(10, 0, now + ON_ITS_WAY));
+        assert!(!log.lacks_little(10, 0, now + IN_FLIGHT_TIME));
     }
 }

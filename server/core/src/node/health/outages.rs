@@ -14,9 +14,9 @@ use crate::node::{Node, Reason};
 use crate::raft::NodeId;
 
 /// A longer gap between two of the timeline's checks means that this node was frozen.
-const FROZEN_AFTER: Duration = Duration::from_secs(2);
+const MAX_CHECK_GAP: Duration = Duration::from_secs(2);
 /// Time that connections get to recover after this node was cut off or frozen.
-const RECOVERY: Duration = Duration::from_secs(5);
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// What this node knows of its contact with the members.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl MemberContacts {
     /// Notices a freeze of this node, and forgets removed members. Call frequently.
     pub(super) fn check(&mut self, facts: &Facts, now: Instant) {
         let last = self.checked_at.replace(now);
-        if let Some(began) = last.filter(|at| now.duration_since(*at) > FROZEN_AFTER) {
+        if let Some(began) = last.filter(|at| now.duration_since(*at) > MAX_CHECK_GAP) {
             self.freeze = Some((began, now));
             self.isolated_at = Some(now);
         }
@@ -72,7 +72,7 @@ impl MemberContacts {
             self.isolated_at = Some(now);
         }
         self.isolated_at
-            .is_none_or(|at| now.duration_since(at) > RECOVERY)
+            .is_none_or(|at| now.duration_since(at) > RECOVERY_TIME)
     }
 }
 

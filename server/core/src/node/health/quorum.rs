@@ -14,7 +14,7 @@ use crate::raft::NodeId;
 
 /// A longer gap between checks means that the leader was frozen, so the time for which it has had a
 /// quorum restarts from zero.
-const LOOKED_AWAY: Duration = Duration::from_secs(2);
+const MAX_CHECK_GAP: Duration = Duration::from_secs(2);
 
 /// The leader's observations of its members in the current term.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl QuorumMonitor {
             };
         }
         let looked = self.looked.replace(now);
-        let has_looked = looked.is_some_and(|at| now.duration_since(at) <= LOOKED_AWAY);
+        let has_looked = looked.is_some_and(|at| now.duration_since(at) <= MAX_CHECK_GAP);
         self.quorum = match has_quorum {
             true => Some(self.quorum.filter(|_| has_looked).unwrap_or(now)),
             false => None,

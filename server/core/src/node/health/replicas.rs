@@ -14,7 +14,7 @@ use conclave_shared::NodeStatus;
 use conclave_shared::api::cluster::StateComparison;
 
 use crate::node::consensus::Facts;
-use crate::node::{LEADER_PAUSE, Node, ServiceError};
+use crate::node::{LEADER_RETRY_DELAY, Node, ServiceError};
 use crate::raft::NodeId;
 
 pub(super) const COMPARISON_INTERVAL: Duration = Duration::from_secs(3);
@@ -243,7 +243,7 @@ impl Node {
     /// A voter that does not answer may be starting too, so that is no outage.
     async fn compare_after_restart(&self) {
         while !self.has_leader() {
-            runtime::sleep(LEADER_PAUSE).await;
+            runtime::sleep(LEADER_RETRY_DELAY).await;
         }
         let facts = self.facts();
         let others = facts

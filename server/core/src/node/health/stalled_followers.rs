@@ -9,7 +9,7 @@ use crate::node::consensus::Follower;
 use crate::raft::NodeId;
 
 /// A follower that lacks entries and receives none for this long is behind, however small its lag.
-const LONGEST: Duration = Duration::from_secs(10);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Each follower's match index, and how long it has been stuck.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ impl StallDetector {
                 is_reported: false,
             };
         }
-        let is_late = now.saturating_duration_since(progress.since) >= LONGEST;
+        let is_late = now.saturating_duration_since(progress.since) >= STALL_TIMEOUT;
         is_late && !std::mem::replace(&mut progress.is_reported, is_late)
     }
 

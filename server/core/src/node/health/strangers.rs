@@ -20,7 +20,7 @@ const MIN_CALLS: u32 = 3;
 const MIN_CALLING_TIME: Duration = Duration::from_secs(5);
 /// A caller is forgotten after this time without a call. It exceeds an election, and the usual pause
 /// of a supervisor between two starts.
-const FORGET_AFTER: Duration = Duration::from_secs(12);
+const MAX_CALLER_AGE: Duration = Duration::from_secs(12);
 /// Longest address that is kept, in characters. The caller chooses its address.
 const MAX_ADDRESS_CHARS: usize = 300;
 
@@ -44,7 +44,7 @@ impl CallRecord {
     }
 
     fn is_recent(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.last_call) < FORGET_AFTER
+        now.saturating_duration_since(self.last_call) < MAX_CALLER_AGE
     }
 
     fn keeps_calling(&self) -> bool {

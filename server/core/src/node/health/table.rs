@@ -15,13 +15,13 @@ use crate::raft::{CAUGHT_UP_ENTRIES, NodeId, RaftOptions};
 
 /// A member that has not responded to the leader for this long is reported as dead, and a new node
 /// with the same name may replace it.
-pub const SILENT: Duration = Duration::from_secs(10);
+pub const DEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Leases for which a member counts as reachable after its last response.
 const REACHABLE_LEASES: u32 = 2;
 
 /// Time after an election during which the followers' health and progress may be unknown.
-const FIRST_ANSWERS: Duration = Duration::from_secs(1);
+const FIRST_RESPONSE_WAIT: Duration = Duration::from_secs(1);
 
 /// What a node has observed of itself and of the other members, at one moment.
 #[derive(Debug, Clone, Default)]
@@ -71,9 +71,9 @@ pub(in crate::node) struct MemberHealth {
     /// Its silence exceeds [`REACHABLE_LEASES`]. Just after an election or a join, a member can be
     /// neither reachable nor unreachable.
     pub is_unreachable: bool,
-    /// Its silence exceeds [`SILENT`].
+    /// Its silence exceeds [`DEAD_TIMEOUT`].
     pub is_dead: bool,
-    /// It was silent for more than [`SILENT`] while this leader had a quorum.
+    /// It was silent for more than [`DEAD_TIMEOUT`] while this leader had a quorum.
     pub is_replaceable: bool,
     /// It was silent for more than `-remove-dead-after` while this leader had a quorum.
     pub is_removable: bool,
@@ -205,9 +205,9 @@ impl HealthObservations {
     fn is_new(&self) -> bool {
         // The followers' first answers wait for their disks.
         let limit = if self.has_applied_own {
-            FIRST_ANSWERS
+            FIRST_RESPONSE_WAIT
         } else {
-            FIRST_ANSWERS + self.sync_allowance
+            FIRST_RESPONSE_WAIT + self.sync_allowance
         };
         self.led_for.is_none_or(|time| time < limit)
     }
@@ -232,7 +232,7 @@ pub(super) fn is_reachable(last_ack: Option<Duration>, lease: Duration) -> bool 
 /// Returns [`MemberHealth::is_dead`] for a member with this silence, which a leader may have reported.
 #[must_use]
 pub fn is_dead(silence: Duration) -> bool {
-    silence > SILENT
+    silence > DEAD_TIMEOUT
 }
 
 /// Returns whether a leader has a quorum. `round_age` is the age of the newest heartbeat round that

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use conclave_base::runtime::clock;
 use conclave_shared::MarkKind;
 use conclave_shared::api::timeline::{
-    ClusterChange, ClusterChangeKind, ClusterTimeline, KEPT_CHANGES,
+    ClusterChange, ClusterChangeKind, ClusterTimeline, MAX_KEPT_CHANGES,
 };
 
 use super::outages::MemberContacts;
@@ -79,7 +79,7 @@ impl Timeline {
     }
 
     fn add(&mut self, change: ClusterChange, id: Option<NodeId>, began: Instant) {
-        if self.entries.len() >= KEPT_CHANGES {
+        if self.entries.len() >= MAX_KEPT_CHANGES {
             // A state that lasts keeps its beginning.
             let oldest = self.entries.iter().position(|it| !it.change.ongoing);
             if let Some(dropped) = self.entries.remove(oldest.unwrap_or(0)) {
@@ -380,11 +380,11 @@ mod tests {
         let mut timeline = Timeline::new(0);
         timeline.since_ms = 0;
         timeline.note_unreachable(1, "a");
-        for round in 0..4 * KEPT_CHANGES {
+        for round in 0..4 * MAX_KEPT_CHANGES {
             timeline.note_quorum(round % 2 == 1);
         }
         let lines = lines(&timeline);
-        assert_eq!(lines.len(), KEPT_CHANGES);
+        assert_eq!(lines.len(), MAX_KEPT_CHANGES);
         assert_eq!(lines[0], ("a became unreachable".to_owned(), true));
         assert!(timeline.since_ms > 0);
     }

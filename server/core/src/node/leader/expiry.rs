@@ -1,7 +1,7 @@
 //! The leader's tick: advances log time and expires keys, leases and lock sessions.
 //!
 //! Deadlines are in log time, which advances only when a command is applied (invariant 1). So while
-//! a key or a claim has a deadline, the leader commits a tick at least every [`INTERVAL`], and at
+//! a key or a claim has a deadline, the leader commits a tick at least every [`MAX_TICK_INTERVAL`], and at
 //! once when something is due by its own clock. Without a leader log time stands still: nothing
 //! expires, and all TTLs are extended by the outage.
 
@@ -14,14 +14,14 @@ use conclave_state::{Op, Outcome};
 use crate::node::Node;
 
 /// Longest interval between commands while any key or claim has a deadline.
-const INTERVAL: Duration = Duration::from_secs(1);
+const MAX_TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between expiry checks, and so the longest delay before an expired TTL is noticed.
-const LOOK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Proposes ticks when they are due, while this node is the leader. Runs until dropped.
 pub(in crate::node) async fn keep_ticking(node: Node) {
     loop {
-        runtime::sleep(LOOK).await;
+        runtime::sleep(CHECK_INTERVAL).await;
         while node.must_tick() {
             match node.tick().await {
                 // More has expired than one command can remove.
@@ -54,7 +54,7 @@ impl Node {
             return false;
         };
         let now_ms = self.log_time_ms(facts.term);
-        next_ms <= now_ms || now_ms.saturating_sub(applied_ms) >= clock::millis(INTERVAL)
+        next_ms <= now_ms || now_ms.saturating_sub(applied_ms) >= clock::millis(MAX_TICK_INTERVAL)
     }
 
     async fn tick(&self) -> Result<bool, crate::node::ServiceError> {

@@ -17,7 +17,7 @@ use crate::raft::NodeId;
 
 /// Time allotted to each voter's campaign: a vote round trip. The sync of the candidate's own vote
 /// is added, up to an election timeout.
-const TURN: Duration = Duration::from_millis(50);
+const CAMPAIGN_TIME: Duration = Duration::from_millis(50);
 
 impl Node {
     /// Campaigns after the connection from `leader` has closed. Stops on any leader contact or new
@@ -29,7 +29,7 @@ impl Node {
         let Some(position) = position(consensus.id(), leader, &consensus.facts().voters) else {
             return;
         };
-        let turn_length = TURN + consensus.syncs().latest().min(raft.election_min);
+        let turn_length = CAMPAIGN_TIME + consensus.syncs().latest().min(raft.election_min);
         let first = raft.lease() + turn_length * position.before;
         let mut turn = first;
         while turn < raft.lease() + 2 * raft.election_max {

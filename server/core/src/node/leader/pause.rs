@@ -8,10 +8,10 @@
 use std::time::{Duration, Instant};
 
 /// Leases for which a leader sends heartbeats between two pauses, so that its quorum can return.
-const LEASES_BETWEEN: u32 = 3;
+const LEASES_BETWEEN_PAUSES: u32 = 3;
 /// Least time between the starts of two pauses that are likely to fail; raised to four times the
 /// length of a pause if that is longer.
-const REPEAT_AFTER: Duration = Duration::from_secs(30);
+const MIN_PAUSE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why a leader should give way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl LeaderPause {
 
     /// Returns the pause that runs, or after which the voters have had no time to respond.
     fn recent(&self, at: PauseMoment) -> Option<PausePeriod> {
-        let is_recent = |end| at.now - end < LEASES_BETWEEN * at.lease;
+        let is_recent = |end| at.now - end < LEASES_BETWEEN_PAUSES * at.lease;
         self.last.filter(|it| it.ended.is_none_or(is_recent))
     }
 
@@ -106,7 +106,7 @@ impl LeaderPause {
         if self.recent(at).is_some_and(|period| period.term == at.term) {
             return false;
         }
-        let interval = REPEAT_AFTER.max(4 * reason.longest_pause(at.lease));
+        let interval = MIN_PAUSE_INTERVAL.max(4 * reason.longest_pause(at.lease));
         let outage = self.last_outage.filter(|it| at.now - it.began < interval);
         match (reason, succession) {
             // The leader serves nothing, so the pause costs nothing.

@@ -29,7 +29,8 @@ impl QuorumWatch {
         if age >= lease {
             self.last_gap = Some(now);
         }
-        // Dense writes bring many slow rounds at once, which renew the lease without a gap.
+        // Under frequent writes, many rounds overlap. Each may be slow, yet together they renew the
+        // lease in time. So slow rounds count as late only if the lease has expired recently.
         let has_gaps = self.last_gap.is_some_and(|gap| now - gap < lease);
         if age < slowest_quorum_round(lease) || !has_gaps {
             (self.first_late, self.is_late) = (None, false);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::raft::timeouts::APPLY_STALL;
+use crate::raft::timeouts::APPLY_STALL_TIMEOUT;
 
 /// Applying may wait for several slow syncs, so each one that ends counts as progress, for at most
 /// this long.
@@ -31,7 +31,7 @@ impl ApplyWatch {
     ) -> Option<Duration> {
         let waited = now - self.waits_since?;
         let idle = slow_sync_end.map_or(waited, |end| waited.min(now - end));
-        (idle >= APPLY_STALL || waited >= SLOW_DISK_TIMEOUT).then_some(waited)
+        (idle >= APPLY_STALL_TIMEOUT || waited >= SLOW_DISK_TIMEOUT).then_some(waited)
     }
 }
 
@@ -49,7 +49,7 @@ mod tests {
         assert_eq!(watch.stalled_for(None, at(60)), None, "nothing is pending");
         watch.sample(0, 9, start);
         assert_eq!(watch.stalled_for(None, at(5)), None);
-        assert_eq!(watch.stalled_for(None, at(6)), Some(APPLY_STALL));
+        assert_eq!(watch.stalled_for(None, at(6)), Some(APPLY_STALL_TIMEOUT));
         assert_eq!(watch.stalled_for(Some(at(8)), at(10)), None, "a slow disk");
         assert!(watch.stalled_for(Some(at(28)), at(30)).is_some());
         watch.sample(1, 9, at(30));

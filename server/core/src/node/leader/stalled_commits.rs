@@ -9,10 +9,10 @@ use conclave_shared::majority;
 use super::fitness::LOG_TARGET;
 use crate::node::Node;
 use crate::node::consensus::Facts;
-use crate::raft::timeouts::{COMMIT_STALL, SLOWEST_APPEND};
+use crate::raft::timeouts::{COMMIT_STALL_TIMEOUT, MAX_APPEND_TIME};
 
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
-const LOOKED_AWAY: Duration = Duration::from_secs(1);
+const MAX_CHECK_GAP: Duration = Duration::from_secs(1);
 
 /// A sample of the leader's replication progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl CommitWatch {
     /// responds.
     fn look(&mut self, log: LeadersLog, last: u64, has_quorum_contact: bool, now: Instant) {
         let looked = self.looked.replace(now);
-        let has_looked = looked.is_some_and(|at| now.duration_since(at) < LOOKED_AWAY);
+        let has_looked = looked.is_some_and(|at| now.duration_since(at) < MAX_CHECK_GAP);
         let is_same = self.log.replace(log) == Some(log);
         let waits = has_looked && is_same && has_quorum_contact && log.committed < last;
         self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
@@ -53,16 +53,17 @@ impl CommitWatch {
         let time = now.saturating_duration_since(self.waits_since?);
         // A transfer excuses only a limited time, because another voter may have better links.
         let limit = if self.is_transferring(now) {
-            SLOWEST_APPEND
+            MAX_APPEND_TIME
         } else {
-            COMMIT_STALL
+            COMMIT_STALL_TIMEOUT
         };
         (time >= limit + self.allowance).then_some(time)
     }
 
     /// Returns whether entries are arriving at a majority, or it may still be storing them.
     fn is_transferring(&self, now: Instant) -> bool {
-        let is_recent = |at| now.saturating_duration_since(at) < COMMIT_STALL + self.allowance;
+        let is_recent =
+            |at| now.saturating_duration_since(at) < COMMIT_STALL_TIMEOUT + self.allowance;
         self.last_transfer.is_some_and(is_recent)
     }
 }
@@ -208,7 +209,7 @@ mod tests {
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), false));
         assert_eq!(commits.stalled_for(now), None, "no majority responds");
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), true));
-        assert!(commits.stalled_for(now).unwrap() > COMMIT_STALL);
+        assert!(commits.stalled_for(now).unwrap() > COMMIT_STALL_TIMEOUT);
         commits.allowance = ten;
         assert_eq!(commits.stalled_for(now), None, "the disks are slow");
         commits.allowance = Duration::ZERO;
@@ -220,12 +221,12 @@ mod tests {
     fn a_transfer_delays_the_verdict_while_it_moves_and_only_up_to_a_limit() {
         let mut commits = CommitWatch::default();
         let stands = |_| (log(99, 99), true);
-        let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL, stands);
+        let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL_TIMEOUT, stands);
         commits.last_transfer = Some(now);
         assert_eq!(commits.stalled_for(now), None, "the entries are arriving");
-        let now = watch(&mut commits, now, COMMIT_STALL, stands);
+        let now = watch(&mut commits, now, COMMIT_STALL_TIMEOUT, stands);
         assert!(commits.stalled_for(now).is_some(), "the transfer stopped");
-        let now = watch(&mut commits, now, SLOWEST_APPEND, stands);
+        let now = watch(&mut commits, now, MAX_APPEND_TIME, stands);
         commits.last_transfer = Some(now);
         assert!(commits.stalled_for(now).is_some(), "it takes too long");
     }

@@ -15,19 +15,19 @@ use tokio::sync::oneshot;
 use crate::node::consensus::{Facts, Follower, Leader};
 use crate::node::members::add::unexpected;
 use crate::node::members::read_replicas::never_votes;
-use crate::node::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, ServiceError};
+use crate::node::{CallError, LEADER_RETRY_DELAY, Node, PeerReply, PeerRequest, ServiceError};
 use crate::raft::NodeId;
 
 /// Interval between checks that the target has the whole log.
-const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long the target of a failed transfer is not chosen automatically. Each attempt interrupts
 /// the service.
-const AVOIDED_FOR: Duration = Duration::from_secs(30);
+const TARGET_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Timeout for checking that another voter is still running.
 const PROBE_WAIT: Duration =
     Duration::from_secs(2).saturating_add(conclave_base::platform::REFUSAL_DELAY);
 /// Interval between checks that another voter is still reachable.
-const LOOK: Duration = Duration::from_millis(100);
+const VOTER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Ranks a successor by its log, and then by its distance: of two voters, the nearer has answered the
 /// later heartbeat.
@@ -128,7 +128,7 @@ impl Node {
         let failed = self.0.transfers.failed.lock();
         failed
             .get(&id)
-            .is_some_and(|at| clock::since(*at) < AVOIDED_FOR)
+            .is_some_and(|at| clock::since(*at) < TARGET_RETRY_DELAY)
     }
 
     /// Transfers leadership and waits for a new leader. The caller holds the membership lock.
@@ -162,7 +162,7 @@ impl Node {
         let pause = consensus.pause_proposals();
         let caught_up = async {
             while !consensus.has_whole_log(target).await && self.facts().term == term {
-                runtime::sleep(CATCH_UP_LOOK).await;
+                runtime::sleep(CATCH_UP_POLL_INTERVAL).await;
             }
         };
         let caught_up = runtime::timeout_growing(timeout, caught_up).await;
@@ -197,7 +197,7 @@ impl Node {
             if let Some(leader) = facts.leader.as_ref().filter(|_| facts.term > term) {
                 return leader.clone();
             }
-            runtime::sleep(LEADER_PAUSE).await;
+            runtime::sleep(LEADER_RETRY_DELAY).await;
         }
     }
 
@@ -234,7 +234,7 @@ impl Node {
     async fn left_alone(&self, facts: &Facts) {
         let me = self.0.consensus.id();
         loop {
-            runtime::sleep(LOOK).await;
+            runtime::sleep(VOTER_CHECK_INTERVAL).await;
             let others = facts.voters.iter().copied().filter(|id| *id != me);
             // Only a reachability probe; this request is answered at once.
             let asked = others.map(|id| {

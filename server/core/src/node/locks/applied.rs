@@ -13,8 +13,8 @@ use crate::events::EventBatch;
 use crate::node::Node;
 
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
-const TAKE: usize = 256;
-const TAKE_BYTES: usize = 256 << 10;
+const MAX_READ_CHANGES: usize = 256;
+const MAX_READ_BYTES: usize = 256 << 10;
 
 impl Node {
     /// Refreshes a tracked claim from the applied state.
@@ -79,7 +79,7 @@ pub(in crate::node) async fn follow_claims(node: Node) {
     let events = node.0.consensus.published().events().clone();
     let mut cursor = events.applied();
     loop {
-        match events.take(cursor, TAKE, TAKE_BYTES).await {
+        match events.take(cursor, MAX_READ_CHANGES, MAX_READ_BYTES).await {
             Ok(EventBatch::Changes(entries)) => {
                 let claims = node.0.claims.claims.lock();
                 for entry in &entries {

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{Instrument as _, Span};
 
-use super::{AGAIN, ClaimState, RenewalGuard};
+use super::{ClaimState, RETRY_DELAY, RenewalGuard};
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
 
 /// TTL of a claim that lives as long as its connection, milliseconds.
@@ -109,7 +109,7 @@ impl Node {
                     break Err(error.into());
                 }
                 tracing::debug!(%error, "retrying to acquire lock `{lock}`: {error}");
-                runtime::sleep(AGAIN).await;
+                runtime::sleep(RETRY_DELAY).await;
             };
             drop(claimed.send(held));
         });
@@ -246,7 +246,7 @@ async fn release(node: Node, lock: LockName, session: SessionId) {
             Ok(_) => return,
             Err(error) => {
                 tracing::debug!(%error, "a lock was not released: {error}");
-                runtime::sleep(AGAIN).await;
+                runtime::sleep(RETRY_DELAY).await;
             }
         }
     }

@@ -40,11 +40,11 @@ pub(super) use polling::poll_for_waiters;
 pub use queued_keys::{KeyTurn, QueuedKey};
 
 /// Longest interval between renewal checks.
-const IDLE: Duration = Duration::from_secs(1);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Shortest interval between renewal checks, so that renewals are batched.
-const TOGETHER: Duration = Duration::from_millis(50);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause before a failed renewal, acquisition or release is tried again.
-const AGAIN: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The state of a claim, as this node or the leader sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -225,7 +225,7 @@ impl Node {
                     if is_last || is_removed || clock::since(confirmed) >= ttl {
                         return Ok(answer);
                     }
-                    runtime::sleep(AGAIN.min(left)).await;
+                    runtime::sleep(RETRY_DELAY.min(left)).await;
                 }
                 Err(error) => {
                     let request_id = answer.meta.request_id.ok_or(error)?;
@@ -323,7 +323,7 @@ pub(super) async fn keep_claims(node: Node) {
             // it.
             runtime::detach(renew(node.clone(), batch.to_vec()).map(drop));
         }
-        let wait = next.clamp(TOGETHER, IDLE);
+        let wait = next.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
         let (Ok(()) | Err(runtime::Elapsed)) =
             runtime::timeout(wait, node.0.claims.rescheduled.notified()).await;
     }
@@ -340,18 +340,18 @@ impl ClaimRenewer {
     /// Returns the claims due for renewal, and the time until the next renewal or possible expiry.
     fn take_due(&self) -> (Vec<(LockName, SessionId)>, Duration) {
         let now = clock::now();
-        let (mut due, mut next) = (Vec::new(), IDLE);
+        let (mut due, mut next) = (Vec::new(), MAX_CHECK_INTERVAL);
         for (session, kept) in self.claims.lock().iter_mut() {
             // Report the claim as lost slightly early, so that the client is notified before the
             // claim expires even if the next check runs late.
-            let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * TOGETHER);
+            let lost_at = kept.confirmed + kept.ttl.saturating_sub(2 * MIN_CHECK_INTERVAL);
             if lost_at <= now {
                 kept.note(ClaimState::Lost);
             }
             if kept.state() == ClaimState::Lost {
                 continue;
             }
-            if kept.due <= now + TOGETHER {
+            if kept.due <= now + MIN_CHECK_INTERVAL {
                 due.push((kept.lock.clone(), *session));
                 // Unless this renewal is confirmed first: on slow disks, renewals must overlap.
                 kept.due = now + kept.ttl / 6;
@@ -364,7 +364,7 @@ impl ClaimRenewer {
 
     /// Brings the next renewal of these claims forward.
     fn retry(&self, batch: &[(LockName, SessionId)]) {
-        let (mut claims, due) = (self.claims.lock(), clock::now() + AGAIN);
+        let (mut claims, due) = (self.claims.lock(), clock::now() + RETRY_DELAY);
         for (_, session) in batch {
             if let Some(kept) = claims.get_mut(session) {
                 kept.due = kept.due.min(due);
@@ -433,7 +433,7 @@ mod tests {
             number: 0,
             lock: LockName::try_from("lock").unwrap(),
             ttl,
-            due: now + left + IDLE,
+            due: now + left + MAX_CHECK_INTERVAL,
             confirmed: now + left - ttl,
             claim_state,
         };
@@ -459,11 +459,11 @@ mod tests {
         let _cursor = claim(&keeper, Duration::from_secs(3));
         keeper.claims.lock().get_mut(&SessionId(7)).unwrap().due = clock::now();
         let (batch, next) = keeper.take_due();
-        assert_eq!((batch.len(), next), (1, IDLE));
+        assert_eq!((batch.len(), next), (1, MAX_CHECK_INTERVAL));
 
         keeper.retry(&batch);
         let (due, next) = keeper.take_due();
-        assert!(due == batch || next <= AGAIN, "{next:?}");
+        assert!(due == batch || next <= RETRY_DELAY, "{next:?}");
     }
 
     #[test]
@@ -475,7 +475,7 @@ mod tests {
         assert!(next <= Duration::from_millis(200), "{next:?}");
 
         // The claim would expire before the next check.
-        let cursor = claim(&keeper, TOGETHER);
+        let cursor = claim(&keeper, MIN_CHECK_INTERVAL);
         keeper.take_due();
         assert_eq!(*cursor.borrow(), ClaimState::Lost);
     }

@@ -17,7 +17,7 @@ use crate::node::{
     CallError, Invitation, InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply,
     PeerRequest, Reason, Routing, ServiceError,
 };
-use crate::raft::timeouts::MEMBERSHIP_TURN;
+use crate::raft::timeouts::MEMBERSHIP_LOCK_TIMEOUT;
 use crate::raft::{Member, NodeId};
 
 /// A member with a longer silence does not count as running, however long a lease is. So a
@@ -161,10 +161,10 @@ impl Node {
     pub(in crate::node) async fn turn(
         &self,
     ) -> Result<tokio::sync::MutexGuard<'_, ()>, ServiceError> {
-        match runtime::timeout(MEMBERSHIP_TURN, self.0.members.turn.lock()).await {
+        match runtime::timeout(MEMBERSHIP_LOCK_TIMEOUT, self.0.members.turn.lock()).await {
             Ok(turn) => Ok(turn),
             Err(runtime::Elapsed) => Err(ServiceError::MembershipConflict(format!(
-                "another membership change did not finish within {MEMBERSHIP_TURN:?}"
+                "another membership change did not finish within {MEMBERSHIP_LOCK_TIMEOUT:?}"
             ))),
         }
     }
@@ -359,7 +359,12 @@ impl Node {
                 id,
                 member: own.clone(),
             };
-            match self.0.peers.call(other, update, MEMBERSHIP_TURN).await {
+            match self
+                .0
+                .peers
+                .call(other, update, MEMBERSHIP_LOCK_TIMEOUT)
+                .await
+            {
                 Ok(Ok(_)) => return true,
                 Ok(Err(error)) => tracing::debug!(%error, "cannot announce the new addresses"),
                 Err(error) => tracing::debug!(%error, "cannot announce the new addresses"),

@@ -15,7 +15,7 @@ use crate::raft::NodeId;
 /// Longest wait for one member's answer.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// Confirmations in a row before a node considers itself removed.
-const CONFIRMATIONS: u8 = 2;
+const MIN_CONFIRMATIONS: u8 = 2;
 
 impl Node {
     /// Returns true once this node has detected its removal.
@@ -44,7 +44,7 @@ impl Node {
         } else if id_statuses.contains(&IdStatus::Removed) {
             *confirmations += 1;
         }
-        if *confirmations >= CONFIRMATIONS {
+        if *confirmations >= MIN_CONFIRMATIONS {
             self.note_removed();
         }
     }

@@ -10,13 +10,13 @@ use conclave_shared::MarkKind;
 use super::rules;
 use crate::node::Node;
 use crate::node::consensus::{Facts, Swap};
-use crate::node::health::table::{HealthTable, SILENT};
+use crate::node::health::table::{DEAD_TIMEOUT, HealthTable};
 use crate::raft::NodeId;
 
 /// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
-const TURN: Duration = Duration::from_secs(3);
+const MEMBERSHIP_LOCK_WAIT: Duration = Duration::from_secs(3);
 /// How long the number of voters must stay even before a warning is logged.
-const EVEN_FOR: Duration = Duration::from_secs(30);
+const EVEN_WARNING_DELAY: Duration = Duration::from_secs(30);
 
 /// The last logged member states, so that only changes are logged.
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ impl Node {
                     node.id = id,
                     "the {kind} `{name}` at {} has not answered for {} s",
                     member.raft,
-                    SILENT.as_secs()
+                    DEAD_TIMEOUT.as_secs()
                 );
                 let text = format!("{name} is unreachable");
                 self.0.options.metrics.mark(MarkKind::Member, text);
@@ -64,7 +64,7 @@ impl Node {
         match &mut logged.even {
             _ if facts.joint || voters % 2 == 1 => logged.even = None,
             Some((count, since, is_logged)) if *count == voters => {
-                if !*is_logged && clock::since(*since) > EVEN_FOR {
+                if !*is_logged && clock::since(*since) > EVEN_WARNING_DELAY {
                     *is_logged = true;
                     tracing::warn!(
                         "{voters} voters tolerate no more failures than {}: add or remove a voter",
@@ -78,7 +78,8 @@ impl Node {
 
     /// Applies the next pending membership change, if any.
     pub(in crate::node) async fn keep_membership(&self) {
-        let Ok(_turn) = runtime::timeout(TURN, self.0.members.turn.lock()).await else {
+        let Ok(_turn) = runtime::timeout(MEMBERSHIP_LOCK_WAIT, self.0.members.turn.lock()).await
+        else {
             return;
         };
         // Read under the lock, so that the membership cannot change concurrently.

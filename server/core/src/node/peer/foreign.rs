@@ -13,9 +13,9 @@ use crate::node::Node;
 use crate::raft::{ClusterId, NodeId};
 
 /// Maximum foreign nodes kept; the least recently seen is evicted.
-const MOST: usize = 16;
+const MAX_FOREIGN_NODES: usize = 16;
 /// How long a foreign node is listed after its last connection attempt.
-const SHOWN_FOR: Duration = Duration::from_secs(60 * 60);
+const MAX_ATTEMPT_AGE: Duration = Duration::from_secs(60 * 60);
 
 /// A node of another cluster that has been refused here.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,14 +37,14 @@ impl ForeignPeers {
     pub(in crate::node) fn note(&self, stranger: ForeignNode) {
         let mut seen = self.0.lock();
         seen.retain(|(old, _)| (old.cluster, old.id) != (stranger.cluster, stranger.id));
-        seen.truncate(MOST - 1);
+        seen.truncate(MAX_FOREIGN_NODES - 1);
         seen.push_front((stranger, clock::now()));
     }
 
     pub(in crate::node) fn shown(&self) -> Vec<ForeignPeer> {
         let seen = self.0.lock();
         seen.iter()
-            .filter(|(_, at)| clock::since(*at) < SHOWN_FOR)
+            .filter(|(_, at)| clock::since(*at) < MAX_ATTEMPT_AGE)
             .map(|(stranger, at)| ForeignPeer {
                 node: stranger.name.clone(),
                 address: stranger.address.to_string(),
@@ -83,7 +83,7 @@ mod tests {
             });
         }
         let shown = peers.shown();
-        assert_eq!(shown.len(), MOST);
+        assert_eq!(shown.len(), MAX_FOREIGN_NODES);
         assert_eq!((&*shown[0].node, &*shown[15].node), ("n19", "n4"));
     }
 }

@@ -7,7 +7,9 @@ use conclave_base::runtime::{self, clock};
 use conclave_shared::MemberAddress;
 
 use crate::node::consensus::{Facts, Leader};
-use crate::node::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Routing, ServiceError};
+use crate::node::{
+    CallError, LEADER_RETRY_DELAY, Node, PeerReply, PeerRequest, Routing, ServiceError,
+};
 use crate::raft::NodeId;
 
 impl Node {
@@ -75,10 +77,10 @@ pub(in crate::node) async fn wait_before_retry(
     failure: ServiceError,
 ) -> Result<(), ServiceError> {
     let repeatable = matches!(failure, ServiceError::NoLeader { .. });
-    if !repeatable || clock::now() + LEADER_PAUSE >= deadline {
+    if !repeatable || clock::now() + LEADER_RETRY_DELAY >= deadline {
         return Err(failure);
     }
-    runtime::sleep(LEADER_PAUSE).await;
+    runtime::sleep(LEADER_RETRY_DELAY).await;
     Ok(())
 }
 

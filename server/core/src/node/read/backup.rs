@@ -12,14 +12,14 @@ use crate::node::{Answer, Node, ReadOptions, ServiceError};
 use crate::storage::{BackupStream, PinnedState};
 
 /// Maximum concurrent backups.
-pub(super) const AT_ONCE: usize = 4;
+pub(super) const MAX_BACKUPS: usize = 4;
 const PIN_RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Longest wait for the snapshot.
-const BUILD: Duration = Duration::from_secs(60);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Raft ignores a snapshot request while it is building one, so the request is repeated at this
 /// interval.
-const ASK_AGAIN: Duration = Duration::from_secs(1);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A snapshot that is being read.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl Node {
     pub async fn snapshot(&self) -> Result<u64, ServiceError> {
         let consensus = &self.0.consensus;
         let wanted = consensus.published().position().applied_index;
-        let deadline = clock::now() + BUILD;
+        let deadline = clock::now() + SNAPSHOT_TIMEOUT;
         let mut asked = None;
         loop {
             let snapshot = consensus.progress().snapshot;
@@ -104,7 +104,7 @@ impl Node {
                 return Ok(snapshot);
             }
             // Raft ignores the request while it is building another snapshot.
-            if asked.is_none_or(|at| clock::since(at) > ASK_AGAIN) {
+            if asked.is_none_or(|at| clock::since(at) > REQUEST_INTERVAL) {
                 if !consensus.has_room_for_snapshot() {
                     return Err(ServiceError::DiskFull);
                 }
@@ -113,10 +113,10 @@ impl Node {
                 asked = Some(clock::now());
             }
             if clock::now() >= deadline {
-                let late = format!("the snapshot was not built within {BUILD:?}");
+                let late = format!("the snapshot was not built within {SNAPSHOT_TIMEOUT:?}");
                 return Err(ServiceError::Internal(late));
             }
-            runtime::sleep(LOOK_AGAIN).await;
+            runtime::sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -13,9 +13,9 @@ use crate::events::{Events, FetchReplaced};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 
 /// A batch that looks at more keys runs on a view, because applying waits for a reader of the state.
-const QUICK_VISITS: usize = 256;
+const MAX_QUICK_VISITS: usize = 256;
 /// Keys that a [long](Batch::is_long) batch may look at. Each of its ranges could cover all keys.
-const LONG_READ_VISITS: usize = 10_000_000;
+const MAX_LONG_READ_VISITS: usize = 10_000_000;
 
 impl Node {
     /// Runs a batch that does not write. Its records may take `bytes`. A `stale` read waits briefly
@@ -37,13 +37,13 @@ impl Node {
             self.wait_for_answered_writes().await;
         }
         let quick = Allowance {
-            visits: QUICK_VISITS,
+            visits: MAX_QUICK_VISITS,
             bytes,
         };
         let newest = batch.ranges().filter_map(|query| query.revision).max();
         let events = self.0.consensus.published().events();
         let try_quickly = |view: &StateView| {
-            let read = (newest.is_none() && batch.entries() <= QUICK_VISITS)
+            let read = (newest.is_none() && batch.entries() <= MAX_QUICK_VISITS)
                 .then(|| run(&view.state, (events, None), &batch, quick));
             let read = read.filter(|it| *it != Err(BatchLimit::Visited.into()));
             read.ok_or_else(|| Box::new(view.state.clone()))
@@ -61,7 +61,7 @@ impl Node {
                 turn.await?;
                 let all = Allowance {
                     visits: if batch.is_long() {
-                        LONG_READ_VISITS
+                        MAX_LONG_READ_VISITS
                     } else {
                         usize::MAX
                     },

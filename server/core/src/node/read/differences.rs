@@ -18,11 +18,11 @@ use crate::events::{
 use crate::node::{Node, ServiceError};
 
 /// One page compares at most this many names.
-const COMPARED_NAMES: usize = 100_000;
+const MAX_COMPARED_NAMES: usize = 100_000;
 /// A page ends once its records have this size.
 const PAGE_BYTES: usize = 4 << 20;
 /// Keys in one question to a member. Keys of any length then fit into a frame.
-const QUESTION_KEYS: usize = 1_000;
+const MAX_QUERY_KEYS: usize = 1_000;
 /// Longest wait for one step of a search in the history, whose disk may hang.
 const SEARCH_WAIT: Duration = Duration::from_secs(20);
 
@@ -68,7 +68,10 @@ impl RevisionComparison {
         );
         let (mut page, mut bytes) = (ComparedPage::default(), 0);
         for (names, (key, (handles, seen_handle))) in all.enumerate() {
-            if names == COMPARED_NAMES || page.keys.len() == self.max_keys || bytes >= PAGE_BYTES {
+            if names == MAX_COMPARED_NAMES
+                || page.keys.len() == self.max_keys
+                || bytes >= PAGE_BYTES
+            {
                 page.next = Some(key.into_owned());
                 break;
             }
@@ -215,7 +218,7 @@ impl Node {
         };
         let need = HistoryNeed::between(revisions.0, revisions.1);
         let mut kept = BTreeSet::new();
-        for part in Vec::from_iter(keys).chunks(QUESTION_KEYS) {
+        for part in Vec::from_iter(keys).chunks(MAX_QUERY_KEYS) {
             let keys = part.iter().cloned().collect();
             let question = HistoryQuestion::NotDeleted { keys, revisions };
             let answer: BTreeSet<Key> = self

@@ -21,10 +21,10 @@ use crate::history::{History, HistoryError};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 
 /// Longest wait for the history to catch up with the applied state.
-const CATCH_UP: Duration = Duration::from_secs(2);
+const CATCH_UP_WAIT: Duration = Duration::from_secs(2);
 
 /// Maximum concurrent history reads; each reads and decodes pages.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_READS: usize = 8;
 /// Longest wait for a read permit.
 const PERMIT_WAIT: Duration = Duration::from_secs(2);
 
@@ -39,7 +39,7 @@ impl HistoryAccess {
     pub(in crate::node) fn new() -> Self {
         Self {
             history: OnceLock::new(),
-            permits: Arc::new(Semaphore::new(AT_ONCE)),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
         }
     }
 
@@ -390,7 +390,7 @@ impl Node {
         let Some(history) = self.0.reads.history.history.get().cloned() else {
             return Err(gone(events.oldest()));
         };
-        if runtime::timeout(CATCH_UP, history.reached(current))
+        if runtime::timeout(CATCH_UP_WAIT, history.reached(current))
             .await
             .is_err()
         {
@@ -430,7 +430,7 @@ mod tests {
     async fn only_so_many_look_back_at_a_time_and_the_next_waits_for_a_stated_time() {
         let kept = HistoryAccess::new();
         let mut permits = Vec::new();
-        for _ in 0..AT_ONCE {
+        for _ in 0..MAX_CONCURRENT_READS {
             permits.push(kept.permit().await.unwrap());
         }
         let began = runtime::clock::now();

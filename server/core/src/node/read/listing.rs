@@ -15,7 +15,7 @@ use conclave_state::StateView;
 use crate::node::{Answer, AnswerMeta};
 
 /// Maximum views kept; the least recently used is evicted.
-pub(crate) const PINS: usize = 64;
+pub(crate) const MAX_PINS: usize = 64;
 /// How long a view stays pinned after its last use.
 pub(crate) const PIN_TTL: Duration = Duration::from_secs(60);
 
@@ -90,7 +90,7 @@ impl Pins {
             pin.used_at = now;
             return;
         }
-        if pins.len() >= PINS {
+        if pins.len() >= MAX_PINS {
             let oldest = (0..pins.len()).min_by_key(|i| pins[*i].used_at);
             oldest.map(|i| pins.swap_remove(i));
         }
@@ -216,12 +216,12 @@ mod tests {
     #[test]
     fn the_view_unused_for_longest_makes_room() {
         let (pins, start) = (Pins::default(), conclave_base::runtime::clock::now());
-        for revision in 0..PINS as u64 {
+        for revision in 0..MAX_PINS as u64 {
             pins.keep(&answer(revision), start + Duration::from_millis(revision));
         }
         assert!(pins.find(0, start + Duration::from_secs(1)).is_some());
         pins.keep(&answer(1_000), start + Duration::from_secs(2));
-        assert_eq!(pins.len(), PINS);
+        assert_eq!(pins.len(), MAX_PINS);
         assert!(
             pins.find(0, start + Duration::from_secs(2)).is_some(),
             "a recently used view is not evicted"

@@ -29,7 +29,7 @@ const ANSWER_WAIT: Duration = Duration::from_secs(10);
 /// Interval of those status requests. They end the wait for a member that was frozen or cut off.
 const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of members that get one question.
-const MAX_ASKED: usize = 4;
+const MAX_ASKED_MEMBERS: usize = 4;
 
 /// Whose history a read may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +145,7 @@ fn ranked(
 ) -> Vec<(NodeId, HistorySource)> {
     sources.retain(|(_, it)| it.serves(need));
     sources.sort_by_key(|(_, it)| (it.first_of(need), it.is_behind, it.round_trip));
-    sources.truncate(MAX_ASKED);
+    sources.truncate(MAX_ASKED_MEMBERS);
     sources
 }
 

@@ -82,7 +82,7 @@ impl ReadState {
             lease_rounds: rounds(ReadLevel::Default),
             quorum_rounds: rounds(ReadLevel::Consistent),
             term_rounds: TermRounds::new(pace(), node),
-            backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
+            backups: Arc::new(Semaphore::new(backup::MAX_BACKUPS)),
             past_turns: Arc::new(Semaphore::new(past::CONCURRENT_READS)),
             member_past_turns: Arc::new(Semaphore::new(past::CONCURRENT_READS)),
             members: member_history::MemberHistories::new(),

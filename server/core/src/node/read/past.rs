@@ -17,7 +17,7 @@ use crate::node::{Node, ServiceError};
 
 /// Reads that may run at once. Each occupies a thread, even on a hung disk.
 pub(super) const CONCURRENT_READS: usize = 8;
-const TURN_WAIT: Duration = Duration::from_secs(20);
+const PERMIT_WAIT: Duration = Duration::from_secs(20);
 /// Longest wait for the changes of a view, which are published just after it.
 const PUBLISH_WAIT: Duration = Duration::from_secs(2);
 
@@ -129,7 +129,7 @@ impl Node {
 pub(super) async fn take_turn(
     turns: &Arc<Semaphore>,
 ) -> Result<OwnedSemaphorePermit, ServiceError> {
-    match runtime::timeout(TURN_WAIT, turns.clone().acquire_owned()).await {
+    match runtime::timeout(PERMIT_WAIT, turns.clone().acquire_owned()).await {
         Ok(Ok(turn)) => Ok(turn),
         Ok(Err(_)) | Err(runtime::Elapsed) => Err(ServiceError::Overloaded),
     }

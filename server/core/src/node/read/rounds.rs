@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::node::pace::BatchPace;
 
 /// Maximum reads queued for the next round. Further reads are refused at once.
-const WAITING: usize = 8_192;
+const MAX_QUEUED_READS: usize = 8_192;
 
 /// Shares read-index rounds among concurrent reads. Dropping this value stops the rounds.
 #[derive(Debug)]
@@ -28,10 +28,10 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let (waiters, mut arrivals) = mpsc::channel(WAITING);
+        let (waiters, mut arrivals) = mpsc::channel(MAX_QUEUED_READS);
         let task = async move {
             let mut gathered = Vec::new();
-            while arrivals.recv_many(&mut gathered, WAITING).await > 0 {
+            while arrivals.recv_many(&mut gathered, MAX_QUEUED_READS).await > 0 {
                 let waiters = std::mem::take(&mut gathered);
                 let running = round();
                 pace.run(async move { answer_all(waiters, &running.await) })
@@ -80,20 +80,17 @@ mod tests {
     async fn a_reader_never_gets_a_round_that_started_before_it_came() {
         let started = Arc::new(AtomicU64::new(0));
         let gate = Arc::new(Semaphore::new(0));
-        let rounds = Arc::new(Rounds::new(
-            BatchPace::new(RaftOptions::LONGEST_ROUND_TRIP),
-            {
+        let rounds = Arc::new(Rounds::new(BatchPace::new(RaftOptions::MAX_ROUND_TRIP), {
+            let (started, gate) = (started.clone(), gate.clone());
+            move || {
                 let (started, gate) = (started.clone(), gate.clone());
-                move || {
-                    let (started, gate) = (started.clone(), gate.clone());
-                    async move {
-                        let number = started.fetch_add(1, Ordering::SeqCst) + 1;
-                        gate.acquire().await.unwrap().forget();
-                        number
-                    }
+                async move {
+                    let number = started.fetch_add(1, Ordering::SeqCst) + 1;
+                    gate.acquire().await.unwrap().forget();
+                    number
                 }
-            },
-        ));
+            }
+        }));
         let reader = |rounds: &Arc<Rounds<u64>>| {
             let rounds = rounds.clone();
             tokio::spawn(async move { rounds.next().await.unwrap() })

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of heartbeats kept while this node has yet to apply their `covers` index.
-const REMEMBERED: usize = 128;
+const MAX_HEARTBEATS: usize = 128;
 
 /// A leader's guarantee of how fresh its state is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ impl Contact {
         // Evict the second oldest heartbeat. A lagging node needs the oldest, or it might never
         // reach a recorded index. An up-to-date node needs the newest; its queue also fills up when
         // it serves no reads for a long time.
-        if inner.ahead.len() == REMEMBERED {
+        if inner.ahead.len() == MAX_HEARTBEATS {
             inner.ahead.remove(1);
         }
         inner.ahead.push_back(ReceivedBeat {
@@ -292,7 +292,7 @@ mod tests {
             contact.note_freshness(clock::now(), freshness(5, covers));
         }
         contact.note_freshness(clock::now(), freshness(1, 1_999));
-        assert_eq!(contact.0.lock().ahead.len(), REMEMBERED);
+        assert_eq!(contact.0.lock().ahead.len(), MAX_HEARTBEATS);
         let age = |applied| contact.age(applied).expect("the oldest is remembered");
         assert!(age(1_500) >= Duration::from_secs(9));
         assert!(

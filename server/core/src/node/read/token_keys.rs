@@ -9,15 +9,15 @@ use conclave_shared::ReadLevel;
 use conclave_state::{Key, Record};
 use futures::future::{try_join, try_join_all};
 
-use crate::node::{Answer, LEADER_PAUSE, Node, ReadOptions, ServiceError};
+use crate::node::{Answer, LEADER_RETRY_DELAY, Node, ReadOptions, ServiceError};
 use crate::raft::ClusterId;
 
 /// A node whose state may be older than this asks the leader about a token.
-const MAX_STALE: Duration = Duration::from_secs(2);
+const MAX_STATE_AGE: Duration = Duration::from_secs(2);
 /// Timeout for asking the leader about a token, in requests that also work without a leader.
-const LEADER_ANSWER: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long after the node's start such a request waits for the first heartbeat.
-const FIRST_CONTACT: Duration = Duration::from_secs(3);
+const FIRST_CONTACT_WAIT: Duration = Duration::from_secs(3);
 
 /// What one state has under some [`TokenKeys`].
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl Node {
     ///
     /// `NoLeader`.
     pub async fn token_facts(&self, keys: &TokenKeys) -> Result<TokenFacts, ServiceError> {
-        let is_fresh = self.is_fresh_within(MAX_STALE.max(4 * self.0.options.raft.round_trip));
+        let is_fresh = self.is_fresh_within(MAX_STATE_AGE.max(4 * self.0.options.raft.round_trip));
         // A diverged leader has nobody to ask, and must still let an operator replace it.
         let is_doubtful = self.has_diverged() && !self.is_leader(&self.facts());
         if self.is_removed() || (is_fresh && !is_doubtful) {
@@ -109,18 +109,18 @@ impl Node {
             return self.token_facts(keys).await;
         }
         // A restarted member may have missed revocations, so it first gives the leader time to reach it.
-        while clock::since(self.0.started) < FIRST_CONTACT
+        while clock::since(self.0.started) < FIRST_CONTACT_WAIT
             && self.contact().since_last_contact().is_none()
-            && !self.is_fresh_within(MAX_STALE)
+            && !self.is_fresh_within(MAX_STATE_AGE)
         {
-            runtime::sleep(LEADER_PAUSE).await;
+            runtime::sleep(LEADER_RETRY_DELAY).await;
         }
         let hears_leader = self
             .contact()
             .since_last_contact()
-            .is_some_and(|since| since < MAX_STALE);
+            .is_some_and(|since| since < MAX_STATE_AGE);
         if hears_leader
-            && let Ok(Ok(facts)) = runtime::timeout(LEADER_ANSWER, self.token_facts(keys)).await
+            && let Ok(Ok(facts)) = runtime::timeout(LEADER_TIMEOUT, self.token_facts(keys)).await
         {
             return Ok(facts);
         }

@@ -12,9 +12,9 @@ use tokio::sync::oneshot;
 use crate::node::Node;
 
 /// Default interval between heartbeats.
-pub const HEARTBEAT: Duration = Duration::from_secs(2);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a collected cluster status is cached and shared by all watchers.
-const HEARTBEAT_SHARED: Duration = Duration::from_millis(900);
+const MAX_STATUS_AGE: Duration = Duration::from_millis(900);
 
 /// The cluster status at one moment.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ impl Node {
     async fn ask_members(&self) -> Arc<ClusterSample> {
         let mut last = self.0.watches.heartbeat.lock().await;
         if let Some(last) = last.as_ref()
-            && clock::since(last.taken) < HEARTBEAT_SHARED
+            && clock::since(last.taken) < MAX_STATUS_AGE
         {
             return last.clone();
         }

@@ -8,12 +8,12 @@ use conclave_base::runtime::{self, clock};
 use crate::node::{Node, ServiceError};
 
 /// A stream that needs a leader ends after this long without one, or later with slow disks or a long round trip.
-const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between the checks of a call that waits for an election to end.
 const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A node that cannot catch up, as on a slow link, counts as started after this time.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a long call needs from its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl Node {
     }
 
     fn leaderless_limit(&self) -> Duration {
-        LEADERLESS_LIMIT.max(self.leader_wait()) + self.timeouts().allowance
+        LEADERLESS_TIMEOUT.max(self.leader_wait()) + self.timeouts().allowance
     }
 
     /// Returns the time since this node was first seen without a leader; `None` if it has one.
@@ -117,8 +117,8 @@ impl Node {
         }
         let is_wait_over = self.has_caught_up()
             || self.is_blocked_by_disk()
-            || self.leaderless_for() >= Some(LEADERLESS_LIMIT)
-            || clock::since(self.0.started) >= CATCH_UP_LIMIT;
+            || self.leaderless_for() >= Some(LEADERLESS_TIMEOUT)
+            || clock::since(self.0.started) >= CATCH_UP_TIMEOUT;
         let has_started = is_wait_over && self.has_data();
         latch.fetch_or(has_started, Ordering::Relaxed) || has_started
     }

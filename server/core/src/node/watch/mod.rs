@@ -40,11 +40,11 @@ pub use state_parts::StatePart;
 
 /// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
 /// data in memory. A slower client gets `Lagged`.
-const STATE_LIMIT: Duration = Duration::from_secs(120);
+const STATE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A client that has received no event id for this long is sent a progress event as a resume point.
-const PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest interval between checks for a new leader.
-const LOOK: Duration = Duration::from_secs(1);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What a client wants to watch.
 #[derive(Debug, Clone)]
@@ -298,7 +298,7 @@ impl Watch {
     fn tell_state(&mut self, mut cursor: Box<StateCursor>, began: Instant) -> WatchEvent {
         // The frozen state may have a value that was overwritten and then erased.
         let is_erased = cursor.view.state.revision() < self.events.erased();
-        if is_erased || clock::since(began) > STATE_LIMIT {
+        if is_erased || clock::since(began) > STATE_TIMEOUT {
             return self.lag(self.events.oldest());
         }
         let Some(part) = cursor.next_part(&self.request.filter) else {
@@ -409,7 +409,8 @@ impl Watch {
             return Some(WatchEvent::Heartbeat(status, sample));
         }
         let is_lost = self.node.is_leader_lost();
-        if is_lost == self.is_loss_reported && now.duration_since(self.id_given) < PROGRESS {
+        if is_lost == self.is_loss_reported && now.duration_since(self.id_given) < PROGRESS_INTERVAL
+        {
             return None;
         }
         self.id_given = now;
@@ -425,16 +426,16 @@ impl Watch {
 
     /// Waits until an event may be ready.
     async fn wait(&mut self) {
-        let mut until = self.id_given + PROGRESS;
+        let mut until = self.id_given + PROGRESS_INTERVAL;
         if self.request.heartbeat.is_some() && self.sampling.is_none() {
             until = until.min(self.heartbeat_due);
         }
         let mut limit = until.saturating_duration_since(clock::now());
         if self.request.leader && self.leader.0.is_none() {
-            limit = limit.min(LOOK);
+            limit = limit.min(LEADER_CHECK_INTERVAL);
         }
         if self.is_foreign.is_none() {
-            limit = limit.min(LOOK / 10);
+            limit = limit.min(LEADER_CHECK_INTERVAL / 10);
         }
         let gathers_until = self.gathers_until;
         let facts_changed = self.node.0.watches.facts_changed.notified();

@@ -6,11 +6,11 @@ use crate::node::Node;
 
 /// Slot length per active stream, per further active watch in such a stream, and in all. Without
 /// batching, every change would cost one system call per stream.
-const GATHER_EACH: Duration = Duration::from_micros(100);
-const GATHER_EACH_FURTHER: Duration = Duration::from_micros(20);
-const GATHER_MOST: Duration = Duration::from_millis(100);
+const DELAY_PER_STREAM: Duration = Duration::from_micros(100);
+const DELAY_PER_WATCH: Duration = Duration::from_micros(20);
+const MAX_DELAY: Duration = Duration::from_millis(100);
 /// Delays below the timer resolution are skipped.
-const GATHER_LEAST: Duration = Duration::from_millis(1);
+const MIN_DELAY: Duration = Duration::from_millis(1);
 
 /// Divides time into slots of equal length. A busy stream sends the changes of one slot during the
 /// next, so that such streams get the same batch. A quiet stream does not wait for a slot's end.
@@ -27,9 +27,9 @@ impl Node {
     pub(super) fn slots(&self) -> Option<Slots> {
         let active = self.0.consensus.published().events().active_watches();
         let streams = self.0.options.metrics.watchers().min(active as u64) as u32;
-        let length = GATHER_EACH * streams + GATHER_EACH_FURTHER * (active as u32 - streams);
-        let length = length.min(GATHER_MOST);
-        (length >= GATHER_LEAST).then_some(Slots {
+        let length = DELAY_PER_STREAM * streams + DELAY_PER_WATCH * (active as u32 - streams);
+        let length = length.min(MAX_DELAY);
+        (length >= MIN_DELAY).then_some(Slots {
             origin: self.0.started,
             length,
         })

@@ -14,7 +14,7 @@ use std::time::Instant;
 use conclave_base::runtime::{self, clock};
 use conclave_state::{Change, Span};
 
-use super::PROGRESS;
+use super::PROGRESS_INTERVAL;
 use super::archive_reads::{ArchiveRead, ArchiveReads};
 use super::batch_size::BatchSize;
 use super::round_pace::RoundPace;
@@ -26,9 +26,9 @@ use crate::metrics::WatcherGauge;
 use crate::node::{Node, ServiceError};
 
 /// Maximum number of watches in all streams of a node.
-const WATCHES: usize = 65_536;
+const MAX_WATCHES: usize = 65_536;
 /// Unanswered progress requests of one stream. Further ones share an answer.
-const PROGRESS_REQUESTS: usize = 64;
+const MAX_PROGRESS_REQUESTS: usize = 64;
 
 /// What one watch selects.
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ pub struct SpanWatch {
 pub enum WatchRefusal {
     #[error("the stream has a watch with this id")]
     IdInUse,
-    #[error("this node has reached its limit of {WATCHES} watches")]
+    #[error("this node has reached its limit of {MAX_WATCHES} watches")]
     TooMany,
 }
 
@@ -178,7 +178,7 @@ impl SpanStream {
             return Ok((id, revision));
         }
         let open = &self.node.0.watches.span_watches;
-        if open.fetch_add(1, Ordering::Relaxed) >= WATCHES {
+        if open.fetch_add(1, Ordering::Relaxed) >= MAX_WATCHES {
             open.fetch_sub(1, Ordering::Relaxed);
             return Err(WatchRefusal::TooMany);
         }
@@ -187,7 +187,7 @@ impl SpanStream {
         }
         if selects.has_progress {
             self.idle_check
-                .get_or_insert_with(|| clock::now() + PROGRESS);
+                .get_or_insert_with(|| clock::now() + PROGRESS_INTERVAL);
         }
         let has = |kind: &ChangeKind| {
             if *kind == ChangeKind::Put {
@@ -292,7 +292,7 @@ impl SpanStream {
 
     /// Asks for a progress message, which follows every change up to the present revision.
     pub fn request_progress(&mut self) {
-        if self.progress_requests.len() == PROGRESS_REQUESTS {
+        if self.progress_requests.len() == MAX_PROGRESS_REQUESTS {
             self.progress_requests.pop_back();
         }
         self.progress_requests
@@ -384,7 +384,7 @@ impl SpanStream {
         if self.idle_check.is_none_or(|check| self.round_began < check) {
             return;
         }
-        self.idle_check = Some(clock::now() + PROGRESS);
+        self.idle_check = Some(clock::now() + PROGRESS_INTERVAL);
         for (id, watch) in &mut self.watches {
             let is_behind = self.unfinished.contains(id) || self.catching_up.contains(id);
             if watch.has_progress && watch.is_idle && !is_behind && watch.after <= revision {

@@ -8,8 +8,8 @@ use super::batch_size::SMALL_BYTES;
 use crate::events::{ChangeKind, Filter};
 
 /// A part ends at this many keys or holders, or when this many keys were looked at for it.
-const PART_ENTRIES: usize = 64;
-const WALKED_KEYS: usize = 1_024;
+const MAX_PART_ENTRIES: usize = 64;
+const MAX_WALKED_KEYS: usize = 1_024;
 
 /// One part of the state, sorted by name.
 #[derive(Debug, Default)]
@@ -52,7 +52,10 @@ impl StateCursor {
                 .iter()
                 .flat_map(|range| state.span(&range.rest(from.as_bytes())));
             for (walked, (key, record)) in keys.enumerate() {
-                if walked == WALKED_KEYS || part.keys.len() == PART_ENTRIES || bytes > SMALL_BYTES {
+                if walked == MAX_WALKED_KEYS
+                    || part.keys.len() == MAX_PART_ENTRIES
+                    || bytes > SMALL_BYTES
+                {
                     self.keys_from = Some(key.clone());
                     break;
                 }
@@ -66,7 +69,7 @@ impl StateCursor {
         let from = self.locks_from.take()?;
         let mut holders = 0;
         for (name, lock) in state.locks().from(&from) {
-            if holders >= PART_ENTRIES {
+            if holders >= MAX_PART_ENTRIES {
                 self.locks_from = Some(name.to_string());
                 break;
             }

@@ -13,7 +13,7 @@ use super::window::{WindowShare, WindowWaiter, WriteWindow};
 use crate::node::{Node, ServiceError};
 
 /// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
-const WRITE_KIB: usize = 64 << 10;
+const WRITE_BUDGET_KIB: usize = 64 << 10;
 /// Writes up to this size have a window of their own, so that they do not wait in line with bulk data.
 const SMALL_BYTES: usize = 1 << 10;
 /// What a write counts besides its keys and values. With less, the tiny writes of the smallest
@@ -50,7 +50,7 @@ pub(super) struct WriteLimits {
 impl Default for WriteLimits {
     fn default() -> Self {
         Self {
-            free_kib: Arc::new(Semaphore::new(WRITE_KIB)),
+            free_kib: Arc::new(Semaphore::new(WRITE_BUDGET_KIB)),
             small: WriteWindow::default(),
             large: WriteWindow::default(),
         }
@@ -71,7 +71,7 @@ impl Node {
             return Ok(None);
         }
         let kib = (op.bytes() >> 10) + 1;
-        let kib = u32::try_from(kib.min(WRITE_KIB)).unwrap_or(u32::MAX);
+        let kib = u32::try_from(kib.min(WRITE_BUDGET_KIB)).unwrap_or(u32::MAX);
         match self
             .0
             .writes
@@ -89,7 +89,7 @@ impl Node {
     pub(super) fn pending_beside(&self, own: &WritePermit) -> u64 {
         let own = own.memory.as_ref().map_or(0, |it| it.num_permits());
         let free = self.0.writes.limits.free_kib.available_permits() + own;
-        (WRITE_KIB.saturating_sub(free) as u64) << 10
+        (WRITE_BUDGET_KIB.saturating_sub(free) as u64) << 10
     }
 
     /// Waits until a write may go to the log or to the leader. A command without reserved `memory`

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::node::{ApplyWait, Node};
 
 /// Readers wait for a write until this long after its answer.
-const AWAITED_FOR: Duration = Duration::from_secs(1);
+const MAX_AWAITED_AGE: Duration = Duration::from_secs(1);
 /// How often a wait checks whether this node lags. A disk that has just filled still takes some
 /// entries, so the first check comes after this time too.
 const LAG_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -45,7 +45,7 @@ impl Node {
         let Some((index, answered_at)) = *self.0.writes.answered.0.lock() else {
             return;
         };
-        let left = AWAITED_FOR.saturating_sub(clock::since(answered_at));
+        let left = MAX_AWAITED_AGE.saturating_sub(clock::since(answered_at));
         self.wait_unless_lagging(index, left).await;
     }
 

@@ -10,7 +10,7 @@ use super::admission::{MemoryPermit, WritePermit, is_large};
 use super::receipt::ReceiptDelay;
 use crate::node::consensus::Leader;
 use crate::node::{
-    Answer, CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Proposal, ServiceError,
+    Answer, CallError, LEADER_RETRY_DELAY, Node, PeerReply, PeerRequest, Proposal, ServiceError,
 };
 use crate::raft::NodeId;
 use crate::raft::timeouts::Timeouts;
@@ -111,7 +111,7 @@ impl Node {
 
     async fn outlast_election(&self) {
         while !self.has_leader() {
-            runtime::sleep(LEADER_PAUSE).await;
+            runtime::sleep(LEADER_RETRY_DELAY).await;
         }
         runtime::sleep(self.timeouts().apply()).await;
     }
@@ -127,7 +127,7 @@ impl Node {
             && !consensus.has_paused_heartbeats()
             && clock::now() < deadline
         {
-            runtime::sleep(LEADER_PAUSE).await;
+            runtime::sleep(LEADER_RETRY_DELAY).await;
         }
     }
 }

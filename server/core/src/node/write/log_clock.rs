@@ -15,7 +15,7 @@ pub(super) struct LogClock(Mutex<Option<Base>>);
 
 /// How far log time may run ahead of the last applied log time, in milliseconds: twice the tick
 /// interval.
-const MOST_AHEAD_MS: u64 = 2_000;
+const MAX_AHEAD_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Copy)]
 struct Base {
@@ -42,7 +42,7 @@ impl LogClock {
         let own = base.log_time_ms + clock::millis(now.saturating_duration_since(base.since));
         // This node may have been elected before applying all entries committed by the previous
         // leader.
-        let allowed = own.clamp(applied_ms, applied_ms + MOST_AHEAD_MS);
+        let allowed = own.clamp(applied_ms, applied_ms + MAX_AHEAD_MS);
         if allowed != own {
             (base.log_time_ms, base.since) = (allowed, now);
         }
@@ -74,7 +74,7 @@ mod tests {
         if let Some(base) = clock.0.lock().as_mut() {
             base.log_time_ms += 600_000;
         }
-        assert_eq!(clock.now_ms(1, || 1_000), 1_000 + MOST_AHEAD_MS);
+        assert_eq!(clock.now_ms(1, || 1_000), 1_000 + MAX_AHEAD_MS);
         let goes_on = clock.now_ms(1, || 2_900);
         assert!((3_000..3_500).contains(&goes_on), "{goes_on}");
     }

@@ -152,9 +152,9 @@ impl Node {
 
     /// Tries a command on a copy of the state. Large ones run off the consensus threads, one at a time.
     pub(super) async fn adds_data(&self, command: &Command) -> Result<bool, ServiceError> {
-        const INLINE_WORK: usize = 512;
+        const MAX_INLINE_WORK: usize = 512;
         let state = || self.0.consensus.published().read(|view| view.state.clone());
-        if !state().has_more_work(&command.op, INLINE_WORK) {
+        if !state().has_more_work(&command.op, MAX_INLINE_WORK) {
             return Ok(state().grows_by(command));
         }
         let turn = self.0.writes.large_trial.clone().lock_owned();

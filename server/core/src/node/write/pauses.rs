@@ -14,7 +14,7 @@ use conclave_state::Requests;
 const MAX_GAP: Duration = Duration::from_secs(2);
 /// A larger step of the commit index is a pause too. A shorter pause ends before any of its outcomes
 /// is evicted. The margin is for a last heartbeat that has waited in a socket.
-const MAX_STEP: u64 = Requests::ALWAYS_KEPT / 10 * 9;
+const MAX_STEP: u64 = Requests::MIN_KEPT_ENTRIES / 10 * 9;
 /// Time in which a process that runs again reads the requests that have waited.
 const READING_TIME: Duration = Duration::from_secs(3);
 /// Maximum pauses kept. No request outlasts so many.

@@ -21,9 +21,9 @@ use crate::node::consensus::{AppliedProposal, CountedProposal, ProposeError, Que
 use crate::node::pace::BatchPace;
 
 /// Maximum proposals queued for the next batch. `admission.rs` limits their total size.
-const WAITING: usize = 65_536;
+const MAX_QUEUED_PROPOSALS: usize = 65_536;
 /// Maximum proposals per batch.
-const BATCH: usize = 512;
+const MAX_BATCH_PROPOSALS: usize = 512;
 
 const QUEUED: u8 = 0;
 const SUBMITTED: u8 = 1;
@@ -61,7 +61,7 @@ impl Proposals {
         queued: QueuedProposals,
         submit: impl Fn(Vec<Command>) -> BoxFuture<'static, Outcomes> + Send + Sync + 'static,
     ) -> Self {
-        let (queue, waiting) = mpsc::channel(WAITING);
+        let (queue, waiting) = mpsc::channel(MAX_QUEUED_PROPOSALS);
         Self {
             queue,
             queued,
@@ -118,10 +118,10 @@ async fn gather(
     mut waiting: mpsc::Receiver<QueuedProposal>,
 ) {
     let mut gathered = Vec::new();
-    while waiting.recv_many(&mut gathered, BATCH).await > 0 {
+    while waiting.recv_many(&mut gathered, MAX_BATCH_PROPOSALS).await > 0 {
         // Yield, so that forwarded writes that have already arrived can join this batch.
         runtime::yield_now().await;
-        let room = BATCH - gathered.len();
+        let room = MAX_BATCH_PROPOSALS - gathered.len();
         gathered.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(room));
         let (commands, writers): (Vec<_>, Vec<_>) = gathered
             .drain(..)

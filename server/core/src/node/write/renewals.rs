@@ -11,7 +11,7 @@ use crate::node::pace::BatchPace;
 use crate::node::{Answer, Node, ServiceError};
 
 /// Maximum number of renewals that wait for a command.
-const WAITING: usize = 65_536;
+const MAX_QUEUED_RENEWALS: usize = 65_536;
 
 type Renewed = Result<Answer<u64>, ServiceError>;
 
@@ -52,7 +52,7 @@ impl Node {
         let (answer, answered) = oneshot::channel();
         {
             let mut waiting = queue.waiting.lock();
-            if waiting.len() >= WAITING {
+            if waiting.len() >= MAX_QUEUED_RENEWALS {
                 return Err(ServiceError::Overloaded);
             }
             waiting.push((access, answer));

@@ -23,7 +23,7 @@ use crate::raft::{Entry, Payload};
 use crate::storage::DataDirectory;
 
 /// Time without writes after which the next mark is written early.
-const IDLE_AFTER: Duration = Duration::from_millis(100);
+const IDLE_MARK_DELAY: Duration = Duration::from_millis(100);
 /// A group ends with the entry that reaches this size. That bounds the writer's buffer.
 const GROUP_BYTES: usize = 8 << 20;
 
@@ -205,7 +205,11 @@ impl LogQueue {
                 return LogJob::Close;
             } else if is_idle {
                 self.has_work.wait(&mut state);
-            } else if self.has_work.wait_for(&mut state, IDLE_AFTER).timed_out() {
+            } else if self
+                .has_work
+                .wait_for(&mut state, IDLE_MARK_DELAY)
+                .timed_out()
+            {
                 return LogJob::Idle;
             }
         }

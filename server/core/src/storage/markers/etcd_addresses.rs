@@ -18,7 +18,7 @@ struct EtcdAddressFile {
     members: BTreeMap<NodeId, Option<String>>,
 }
 
-/// Blocks.
+/// Returns the cached addresses, or `None` if the file is missing, damaged or of another cluster. Blocks.
 #[must_use]
 pub fn read(directory: &Path, cluster: &str) -> Option<BTreeMap<NodeId, Option<String>>> {
     let file: EtcdAddressFile =
@@ -26,7 +26,7 @@ pub fn read(directory: &Path, cluster: &str) -> Option<BTreeMap<NodeId, Option<S
     (file.cluster == cluster).then_some(file.members)
 }
 
-/// Blocks.
+/// Replaces the cached addresses, and syncs the file. Blocks.
 ///
 /// # Errors
 ///

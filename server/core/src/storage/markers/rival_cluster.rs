@@ -21,7 +21,7 @@ pub struct RivalCluster {
 }
 
 impl RivalCluster {
-    /// Blocks.
+    /// Returns the recorded rival, or `None` if the file is missing, damaged or of another cluster. Blocks.
     #[must_use]
     pub fn read(directory: &Path, own_cluster_id: &str) -> Option<Self> {
         let rival: Self = serde_json::from_slice(&fs::read(directory.join(FILE)).ok()?).ok()?;

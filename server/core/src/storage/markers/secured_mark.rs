@@ -14,7 +14,7 @@ const TEXT: &str = "# the data of a secured cluster\n";
 
 /// Marks a new folder durably.
 pub(in crate::storage) fn write(folder: &Path) -> io::Result<()> {
-    let mut file = files::create(&folder.join(FILE), files::PRIVATE)?;
+    let mut file = files::create(&folder.join(FILE), files::PRIVATE_FILE_MODE)?;
     file.write_all(TEXT.as_bytes())?;
     file.sync_all()?;
     files::sync_directory(folder)

@@ -22,7 +22,7 @@ use crate::http::error::Failure;
 use crate::serving::Edge;
 
 /// Number of conflicting keys that an error's text names.
-const NAMED_KEYS: usize = 10;
+const MAX_NAMED_KEYS: usize = 10;
 
 fn key_changes(entry: &RingEntry) -> impl Iterator<Item = KeyChange<'_>> {
     let changes = entry.set().changes.iter().filter_map(Change::of_key);
@@ -30,9 +30,9 @@ fn key_changes(entry: &RingEntry) -> impl Iterator<Item = KeyChange<'_>> {
 }
 
 pub(super) fn named_keys(keys: &[String], count: usize) -> String {
-    let mut names = format!("`{}`", keys[..keys.len().min(NAMED_KEYS)].join("`, `"));
-    if count > NAMED_KEYS {
-        names += &format!(" and {} more keys", count - NAMED_KEYS);
+    let mut names = format!("`{}`", keys[..keys.len().min(MAX_NAMED_KEYS)].join("`, `"));
+    if count > MAX_NAMED_KEYS {
+        names += &format!(" and {} more keys", count - MAX_NAMED_KEYS);
     }
     names
 }

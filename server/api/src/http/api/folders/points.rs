@@ -18,7 +18,7 @@ use crate::http::error::Failure;
 use crate::http::request::params::{bounded, number};
 
 /// How far a client's or a leader's clock may be ahead of this node's.
-const CLOCK_DIFFERENCE_MS: u64 = 5 * 60 * 1_000;
+const MAX_CLOCK_SKEW_MS: u64 = 5 * 60 * 1_000;
 
 pub(super) fn checked_prefix(text: Option<Cow<'_, str>>) -> Result<String, Failure> {
     let prefix = bounded("prefix", text)?.unwrap_or_default();
@@ -33,15 +33,13 @@ pub(super) fn checked_prefix(text: Option<Cow<'_, str>>) -> Result<String, Failu
 /// Parses a revision, a time or an age.
 pub(super) fn parse(name: &str, text: &str) -> Result<HistoryPoint, Failure> {
     if text == "now" {
-        return Ok(HistoryPoint::WallTime(
-            clock::wall_ms() + CLOCK_DIFFERENCE_MS,
-        ));
+        return Ok(HistoryPoint::WallTime(clock::wall_ms() + MAX_CLOCK_SKEW_MS));
     }
     if let Ok(revision) = number(name, text) {
         return Ok(HistoryPoint::Revision(revision));
     }
     let time = history::time_or_age(name, text);
-    if time.is_some_and(|ms| ms > clock::wall_ms() + CLOCK_DIFFERENCE_MS) {
+    if time.is_some_and(|ms| ms > clock::wall_ms() + MAX_CLOCK_SKEW_MS) {
         return Err(Failure::invalid(format!(
             "`{name}` is `{text:.64}`, which is in the future; check its time zone"
         )));

@@ -11,7 +11,7 @@ use crate::http::api::deadlines::{DeadlineClock, has_ttl};
 use crate::http::error::Failure;
 
 /// A restored deadline is late by the time of its write, and log time advances in ticks.
-const SAME_DEADLINE_MS: u64 = 2_000;
+const DEADLINE_TOLERANCE_MS: u64 = 2_000;
 
 pub(super) type MaybeRecord<'a> = Option<&'a Arc<Record>>;
 
@@ -59,7 +59,8 @@ impl RollbackRule {
         }
         let change = difference(current, wanted);
         let pair = current.zip(wanted);
-        let is_same_value = pair.is_some_and(|(now, then)| now.content() == then.content());
+        let is_same_value =
+            pair.is_some_and(|(now, then)| now.value_and_type() == then.value_and_type());
 
         // A leased key stands for a running program, or for a lock of etcd.
         match [current, wanted].map(|side| side.is_some_and(|it| it.lease().is_some())) {
@@ -80,7 +81,7 @@ impl RollbackRule {
         };
         let is_same_lifetime = match (current.and_then(|it| self.present.lifetime(it)), lifetime) {
             (Some(Lifetime::Ttl(now)), Lifetime::Ttl(then)) => {
-                now.abs_diff(then) <= SAME_DEADLINE_MS
+                now.abs_diff(then) <= DEADLINE_TOLERANCE_MS
             }
             (now, then) => now == Some(then),
         };
@@ -111,5 +112,7 @@ pub(super) fn expires(record: MaybeRecord<'_>) -> bool {
 
 /// Returns true if the records differ at most in the deadlines of their TTLs.
 pub(super) fn is_renewal(one: MaybeRecord<'_>, other: MaybeRecord<'_>) -> bool {
-    expires(one) && expires(other) && one.map(|it| it.content()) == other.map(|it| it.content())
+    expires(one)
+        && expires(other)
+        && one.map(|it| it.value_and_type()) == other.map(|it| it.value_and_type())
 }

@@ -15,7 +15,7 @@ use super::{AppendReplies, AppendReply, AppendRequest, AppendSink, RpcError, bro
 use crate::node::consensus::QueuedProposals;
 
 /// Maximum in-flight requests per append connection.
-const IN_FLIGHT: usize = 64;
+const MAX_IN_FLIGHT: usize = 64;
 /// Longest wait of a commit index for the entries that are about to follow it. It ends only if
 /// applying is slow, or those proposals are refused.
 const MAX_COMMIT_DELAY: Duration = Duration::from_millis(1);
@@ -111,7 +111,7 @@ impl AppendSession {
         pending: PendingAppends,
         queued: QueuedProposals,
     ) -> Self {
-        let window = Arc::new(Semaphore::new(IN_FLIGHT));
+        let window = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
         let sender = send_appends(input, sink, window.clone(), pending.clone(), queued);
         Self {
             replies,
@@ -194,7 +194,7 @@ mod tests {
         tokio::spawn(send_appends(
             stream::iter([request]),
             Box::pin(sink.sink_map_err(io::Error::other)),
-            Arc::new(Semaphore::new(IN_FLIGHT)),
+            Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
             PendingAppends::default(),
             QueuedProposals::default(),
         ));

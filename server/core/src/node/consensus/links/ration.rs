@@ -12,11 +12,11 @@ use crate::raft::Payload;
 use crate::storage::encoded_size;
 
 /// Average rate at which a refused entry is repeated, in bytes per second.
-const RETRY_RATE: f64 = 16_000.0;
+const RETRY_BYTES_PER_S: f64 = 16_000.0;
 /// Longest time in which a member that has gained a little space gets no entry.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// A member that accepts this many entries at once needs no ration.
-const FULL_REQUEST: usize = 1_024;
+const FULL_REQUEST_ENTRIES: usize = 1_024;
 
 /// The limit for the next connection to a member, which carries a single request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Ration {
         let was_single = before.is_some_and(|ration| ration.entries == 1);
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let pause = if was_single {
-            Duration::from_secs_f64(f64::from(bytes) / RETRY_RATE)
+            Duration::from_secs_f64(f64::from(bytes) / RETRY_BYTES_PER_S)
         } else {
             Duration::ZERO
         };
@@ -52,7 +52,7 @@ impl Ration {
     /// Returns the ration after an accepted request, or `None` if the limit ends.
     pub(super) fn doubled(self) -> Option<Self> {
         let entries = 2 * self.entries;
-        (entries <= FULL_REQUEST).then_some(Self { entries, ..self })
+        (entries <= FULL_REQUEST_ENTRIES).then_some(Self { entries, ..self })
     }
 
     /// Shortens a request to this ration. Returns `None` if the request must wait.
@@ -85,6 +85,6 @@ mod tests {
         assert_eq!(pause(8 << 20), MAX_PAUSE);
 
         let rations = std::iter::successors(Some(single), |ration| ration.doubled());
-        assert_eq!(rations.last().unwrap().entries, FULL_REQUEST);
+        assert_eq!(rations.last().unwrap().entries, FULL_REQUEST_ENTRIES);
     }
 }

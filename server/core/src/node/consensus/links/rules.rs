@@ -30,13 +30,13 @@ use crate::storage::{Snapshot, SnapshotFile};
 /// further heartbeat meanwhile. If no reply comes, that gap lets the member start an election.
 const HEARTBEAT_WAIT_LEASES: u32 = 3;
 
-/// With this many unanswered requests to a read replica, the next waits for [`REPLICA_PAUSE`].
-const REPLICA_BURST: usize = 16;
+/// With this many unanswered requests to a read replica, the next waits for [`REPLICA_DELAY`].
+const REPLICA_BURST_REQUESTS: usize = 16;
 /// Spreads a connection's requests over a round trip of 500 ms. A distant replica would otherwise use
 /// all of them at once, and get nothing for the rest of its round trip.
-const REPLICA_PAUSE: Duration = Duration::from_millis(10);
+const REPLICA_DELAY: Duration = Duration::from_millis(10);
 /// How often a held request checks whether heartbeats have resumed.
-const PAUSE_CHECK: Duration = Duration::from_millis(20);
+const PAUSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// Least time between two requests for the end of a member's log. Each reply resets openraft's backoff,
 /// so a member that takes only empty requests, as with a full disk, would get entries without a pause.
 const LOG_END_INTERVAL: Duration = Duration::from_secs(1);
@@ -245,12 +245,12 @@ impl<L: MemberLink> RaftClient<L> {
     ) -> BoxStream<'static, AppendRequest> {
         let (state, to) = ((input, pending, self.consensus.clone()), self.to);
         let next = stream::unfold(state, move |(mut input, pending, consensus)| async move {
-            if pending.count() >= REPLICA_BURST && consensus.is_read_replica(to) {
-                runtime::sleep(REPLICA_PAUSE).await;
+            if pending.count() >= REPLICA_BURST_REQUESTS && consensus.is_read_replica(to) {
+                runtime::sleep(REPLICA_DELAY).await;
             }
             let request = input.next().await?;
             while consensus.has_paused_heartbeats() {
-                runtime::sleep(PAUSE_CHECK).await;
+                runtime::sleep(PAUSE_CHECK_INTERVAL).await;
             }
             Some((request, (input, pending, consensus)))
         });
