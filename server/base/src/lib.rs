@@ -4,10 +4,10 @@
 //! - `platform`: the calls of the operating system, for Linux, other Unix systems and Windows.
 //! - `util`: small helpers, such as the parsers of durations and sizes.
 //!
-//! It must not know keys, Raft, requests, or any other crate of Conclave.
+//! It must not depend on another crate of Conclave. Of openraft it knows only the runtime's traits.
 //!
 //! Only `runtime::clock` reads a clock, and only `platform` has calls that need Linux.
-//! Only this crate differs in the simulation.
+//! Only this crate has the feature `simulation`; the others ask `runtime::IS_SIMULATED`.
 //!
 //! Read `runtime/mod.rs` first.
 

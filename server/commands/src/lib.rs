@@ -2,7 +2,8 @@
 //! the program's tools.
 //!
 //! It must not know the node or its ports: it reaches a cluster through `conclave_client`, as any program
-//! does. `export`, `demo` and `completion` need more, so the program defines them.
+//! does. `export`, `demo` and `completion` need more, so the program defines them; only the output of
+//! `export` is here.
 //!
 //! Standard output has only the result, and messages go to standard error. Each error has an exit code
 //! of `tool::Status`.

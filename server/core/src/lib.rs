@@ -2,24 +2,24 @@
 //!
 //! Read `node/mod.rs` first, and then:
 //!
-//! - `node/read/mod.rs`, which enforces the three read levels;
+//! - `node/read/mod.rs`, whose `read_here` enforces the three read levels;
 //! - `node/write/mod.rs`, which proposes a write and answers it;
 //! - `storage/state_machine.rs`, which applies committed entries.
 //!
 //! | module | owns |
 //! |---|---|
-//! | `node` | a folder for each job, with its own state. Only `consensus/` holds the Raft handle |
+//! | `node` | a folder for each job, with its own state. Of these, only `consensus/` holds the Raft handle |
 //! | `raft` | openraft's types, their encoded forms, and the timeouts |
 //! | `storage` | the log, snapshots, `node.json`, and the small `markers/` of resets, healing and moves |
 //! | `events` | the newest changes and the index of watches, in memory |
 //! | `history` | older changes and their index by name, on disk and off the write path |
 //! | `formation` | the pure rules by which empty nodes form one cluster |
-//! | `metrics` | measurements |
+//! | `metrics` | all measurements of the process, also those of its ports |
 //!
-//! It must not know HTTP, gRPC, TLS, tokens or flags, and it opens no socket: it reaches other members
-//! through the traits in `node/peer/`. It takes time, tasks and random numbers from
-//! `conclave_base::runtime`, so that the simulation can run it. The rules of keys and locks are in
-//! `conclave_state`.
+//! It must not open a socket, parse a request or a flag, or verify an access token, and it depends on no
+//! library for these. It reaches other members through the traits in `node/peer/`. What the simulation
+//! runs must take time, tasks and random numbers from `conclave_base::runtime`; only the files and
+//! the formation of a cluster are exempt. The rules of keys and locks belong in `conclave_state`.
 //!
 //! # Invariants
 //!

@@ -132,16 +132,14 @@ fn normalise(filter: &str) -> (String, Vec<&str>) {
     (directives.join(","), unknown)
 }
 
-/// Repeats each directive about [`PROGRAM`] for its other crates.
+/// Repeats each directive about [`PROGRAM`] for its other crates. The copies come first, so that a
+/// directive which names such a crate replaces its copy.
 fn for_all_crates(directives: &str) -> String {
-    let mut all = Vec::new();
-    for directive in directives.split(',') {
-        if let Some(rest) = directive.strip_prefix(PROGRAM) {
-            all.extend(OTHER_CRATES.map(|name| format!("{name}{rest}")));
-        }
-        all.push(directive.to_owned());
-    }
-    all.join(",")
+    let rests = directives
+        .split(',')
+        .filter_map(|it| it.strip_prefix(PROGRAM));
+    let copies = rests.flat_map(|rest| OTHER_CRATES.map(|name| format!("{name}{rest},")));
+    copies.collect::<String>() + directives
 }
 
 /// Returns the JSON log line for the error that ends the process.
@@ -233,13 +231,16 @@ mod tests {
 
     #[test]
     fn a_filter_for_the_program_selects_the_modules_of_its_crates() {
-        let filter = for_all_crates("warn,conclave_server=info,conclave_server::node=debug");
+        let filter = for_all_crates(
+            "warn,conclave_base=off,conclave_server=info,conclave_server::node=debug",
+        );
         let subscriber = tracing_subscriber::fmt().with_env_filter(filter).finish();
         tracing::subscriber::with_default(subscriber, || {
             assert!(tracing::enabled!(target: "conclave_server::app", Level::INFO));
             assert!(tracing::enabled!(target: "conclave_api::etcd", Level::INFO));
             assert!(tracing::enabled!(target: "conclave_core::node::read", Level::DEBUG));
             assert!(!tracing::enabled!(target: "conclave_core::storage", Level::DEBUG));
+            assert!(!tracing::enabled!(target: "conclave_base::platform", Level::WARN));
             assert!(!tracing::enabled!(target: "hyper", Level::INFO));
         });
     }

@@ -1,7 +1,7 @@
 //! Commands: the form in which writes are stored in the Raft log.
 //!
 //! The encoding identifies fields and variants by position. New variants must be added at the end;
-//! any other change requires a new format version in `storage::codec`, whose golden tests detect
+//! any other change requires a new format version in `conclave_core::storage::codec`, whose golden tests detect
 //! such changes.
 
 #![warn(clippy::wildcard_enum_match_arm)]

@@ -1,6 +1,6 @@
 //! The replicated state machine: keys, leases, locks, quotas and transactions. Its commands are the log format.
 //!
-//! It must not know Raft or a node. It is synchronous, and has no IO, clock, randomness or logging.
+//! It must not depend on openraft or `conclave_base`. It is synchronous, and has no IO, clock, randomness or logging.
 //!
 //! Read [`apply`] first, and then `command.rs` and `machine/mod.rs`. `quota_plan` is no part of `apply`:
 //! it lets the API and the commands judge several transactions in advance.
@@ -58,6 +58,7 @@ mod source;
 mod span;
 mod stored_outcome;
 mod texts;
+mod token_keys;
 mod transaction;
 mod view;
 
@@ -87,6 +88,7 @@ pub use source::KeySource;
 pub use span::Span;
 pub use stored_outcome::StoredOutcome;
 pub use texts::{decode as decode_shared, shared};
+pub use token_keys::TokenKeys;
 pub use transaction::{TxnCommand, TxnCondition, TxnOp, TxnResult};
 pub use view::{Position, StateView};
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use conclave_base::runtime::clock;
-use conclave_base::util::token_keys::TokenKeys;
 use conclave_core::node::ServiceError;
 use conclave_security::login::{Entitlement, Login, LoginError, LoginProof};
 use conclave_security::security::{TokenKey, revocation_keys};
 use conclave_shared::api::login::{LoginGrant, LoginOffer};
+use conclave_state::TokenKeys;
 
 use super::Gateway;
 

@@ -15,11 +15,8 @@ use tracing::{Level, Span};
 
 use super::routing::ResponseFuture;
 
-/// The name of these lines in `-log` filters and in JSON logs.
-const TARGET: &str = "conclave_server::http::service";
-
 pub(super) fn is_enabled() -> bool {
-    tracing::enabled!(target: TARGET, Level::DEBUG)
+    tracing::enabled!(Level::DEBUG)
 }
 
 /// Runs `handler` and its response's body in a span. `node` records `request_id` for a write, and
@@ -29,11 +26,10 @@ pub(super) fn traced(
     handler: impl FnMut(Request<Body>) -> ResponseFuture,
 ) -> ResponseFuture {
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-    let span = tracing::debug_span!(target: TARGET, "request", %method, path, request_id = Empty, call_id = Empty);
+    let span = tracing::debug_span!("request", %method, path, request_id = Empty, call_id = Empty);
     let log = move |response: &Response, took: Duration, _: &Span| {
         let status = response.status().as_u16();
         tracing::debug!(
-            target: TARGET,
             { http.method = %method, http.path = path, http.status = status, duration_us = took.as_micros() as u64 },
             "answered {method} {path} with {status}",
         );

@@ -7,5 +7,4 @@ pub mod floor_file;
 pub mod hosts;
 pub mod shell;
 pub mod text;
-pub mod token_keys;
 pub mod units;

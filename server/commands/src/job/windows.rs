@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use super::KILL_MARGIN;
-pub(in crate::cli::client) use crate::child::command;
+pub(crate) use crate::child::command;
 use crate::child::{ChildProcess, Signal, Signals};
 use crate::supervise::Supervised;
 use crate::tool::ToolError;

@@ -6,12 +6,12 @@ use std::sync::atomic::AtomicU64;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use conclave_base::util::token_keys::TokenKeys;
 use conclave_shared::api::access::{
     Permission, REVOCATION_KEYS, RecordedClaims, TOKEN_PREFIX, TokenClaims,
 };
 use conclave_shared::api::login::{hash_revocation_key, split_login_name};
 use conclave_shared::api::tokens::TokenKind;
+use conclave_state::TokenKeys;
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
 

@@ -92,9 +92,6 @@ fn check_dashboard(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_kept(workspace).map(|()| Tally::PASS)
 }
 
-/// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `faults`.
-const WITH_NODES: [&str; 2] = ["--test", "*"];
-
 fn build(workspace: &Workspace) -> Result<Tally> {
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
     cargo.args(["--bins", "--tests"]);
@@ -102,7 +99,8 @@ fn build(workspace: &Workspace) -> Result<Tally> {
     test_server(workspace)?;
     lints?;
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
-    cargo.args(WITH_NODES);
+    // `--tests` has left this one out.
+    cargo.args(["--test", "faults"]);
     compile(cargo).map(|()| Tally::PASS)
 }
 

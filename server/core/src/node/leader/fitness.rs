@@ -15,9 +15,6 @@ use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_SUCCESSOR_SYNC, slowest_quorum_round};
 
-/// The name by which `-log` selects these messages.
-pub(super) const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";
-
 /// Leases for which an unfit node leaves elections to others: enough for two elections.
 const DEFERS_FOR_LEASES: u32 = 6;
 
@@ -92,7 +89,7 @@ impl Node {
         // Slow links also cause short losses of the quorum, which must not hide them.
         if reason != PauseReason::LostQuorum {
             fitness.quorum = QuorumWatch::default();
-            tracing::warn!(target: LOG_TARGET, "no other voter has taken over: this node remains the leader");
+            tracing::warn!("no other voter has taken over: this node remains the leader");
         }
     }
 
@@ -116,7 +113,6 @@ impl Node {
     fn report_pause(&self, reason: PauseReason) {
         if reason == PauseReason::SlowLinks {
             tracing::warn!(
-                target: LOG_TARGET,
                 "a majority needs more than {:?} to answer this leader. Check its links. If \
                  all nodes are that far apart, raise -round-trip",
                 slowest_quorum_round(self.0.options.raft.lease())
@@ -128,7 +124,7 @@ impl Node {
             PauseReason::StalledDisk => "a working disk",
             PauseReason::SlowLinks | PauseReason::StalledCommits => "better links",
         };
-        tracing::warn!(target: LOG_TARGET, "pausing heartbeats so that a voter with {advantage} can take over");
+        tracing::warn!("pausing heartbeats so that a voter with {advantage} can take over");
     }
 
     /// Samples the voters' responses, and the commits that they should bring.
@@ -179,7 +175,6 @@ impl Node {
         if let Some(time) = stalled.filter(|_| !was_stalled) {
             let work = if sync.is_some() { "sync" } else { "apply" };
             tracing::warn!(
-                target: LOG_TARGET,
                 "this leader could not {work} its log for {time:.0?}, and makes way if the other \
                  voters can form a majority. Check its disk"
             );

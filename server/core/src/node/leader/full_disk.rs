@@ -5,9 +5,6 @@ use crate::node::Node;
 use crate::node::consensus::Facts;
 use crate::raft::NodeId;
 
-/// The name by which `-log` selects these messages.
-const LOG_TARGET: &str = "conclave_server::node::write::disk";
-
 impl Node {
     /// If this leader's disk is full, transfers leadership to a voter with free space.
     pub(in crate::node) async fn make_way(&self, facts: &Facts) {
@@ -19,7 +16,6 @@ impl Node {
             return;
         };
         tracing::warn!(
-            target: LOG_TARGET,
             "the disk of this leader is full: transferring leadership to `{}`",
             facts.name_of(successor)
         );
@@ -29,7 +25,6 @@ impl Node {
         };
         if let Err(error) = handed {
             tracing::warn!(
-                target: LOG_TARGET,
                 %error,
                 "leadership transfer failed, so this node remains leader with a full disk: {error}"
             );

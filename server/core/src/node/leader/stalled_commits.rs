@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use conclave_shared::MarkKind;
 use conclave_shared::majority;
 
-use super::fitness::LOG_TARGET;
 use crate::node::Node;
 use crate::node::consensus::Facts;
 use crate::raft::timeouts::{COMMIT_STALL_TIMEOUT, MAX_APPEND_TIME};
@@ -90,7 +89,7 @@ impl Node {
                     let advice = self.stall_advice(facts, watch, now);
                     self.report_stall(last - log.committed, time, &advice);
                 }
-                None => tracing::info!(target: LOG_TARGET, "log entries are committed again"),
+                None => tracing::info!("log entries are committed again"),
             }
         }
     }
@@ -151,7 +150,6 @@ impl Node {
 
     fn report_stall(&self, entries: u64, time: Duration, advice: &str) {
         tracing::warn!(
-            target: LOG_TARGET,
             "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
              majority responds to heartbeats. {advice}"
         );

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_base::runtime::{self, clock};
-use conclave_base::util::token_keys::TokenKeys;
 use conclave_shared::ReadLevel;
+use conclave_state::TokenKeys;
 use conclave_state::{Key, Record};
 use futures::future::{try_join, try_join_all};
 
