@@ -35,7 +35,7 @@ const HEADINGS: [&str; 7] = [
 
 #[derive(Debug, Args)]
 #[group(skip)]
-pub struct ListFlags {
+pub struct TokenListFlags {
     /// List only those who may do this now, or a part of it, such as write:prod/.
     #[arg(long, value_name = "PERMISSION")]
     pub can: Option<Permission>,
@@ -45,7 +45,7 @@ pub struct ListFlags {
 }
 
 /// Prints the list, and returns the notes for standard error.
-pub fn print(mut list: TokenList, flags: &ListFlags) -> Result<Report, ToolError> {
+pub fn print(mut list: TokenList, flags: &TokenListFlags) -> Result<Report, ToolError> {
     if let Some(wanted) = &flags.can {
         keep_those_who_can(&mut list, wanted);
     }

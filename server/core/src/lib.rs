@@ -18,7 +18,7 @@
 //!
 //! It must not open a socket, parse a request or a flag, or verify an access token, and it depends on no
 //! library for these. It reaches other members through the traits in `node/peer/`. What the simulation
-//! runs must take time, tasks and random numbers from `conclave_base::runtime`; only the files and
+//! runs must take the clock, tasks and random numbers from `conclave_base::runtime`; only the files and
 //! the formation of a cluster are exempt. The rules of keys and locks belong in `conclave_state`.
 //!
 //! # Invariants

@@ -3,7 +3,7 @@
 //! A cluster judges each transaction alone, by its net change. So the writes that take space come
 //! first, and each is preceded by only as many writes that free space as it needs. The others follow.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use conclave_shared::api::quotas::QuotaInfo;
@@ -176,7 +176,7 @@ impl QuotaPlan {
         let mut free = Vec::from_iter(self.quotas.iter().map(free_bytes));
         let frees = |quota| left.iter().filter(move |at| self.writes[**at].frees(quota));
         let mut freeing = Vec::from_iter((0..free.len()).map(frees));
-        let (mut part, mut taken, mut tight_end) = (Vec::new(), HashSet::new(), None);
+        let (mut part, mut taken, mut tight_end) = (Vec::new(), BTreeSet::new(), None);
         for &next in left {
             let (start, mut waiting) = (part.len(), vec![next]);
             while let Some(at) = waiting.pop().filter(|at| !taken.contains(at)) {

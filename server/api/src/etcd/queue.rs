@@ -233,13 +233,9 @@ async fn own_entry(
         if kept.await.is_ok() {
             return Some(());
         }
-        tokio::time::timeout(
-            REMOVAL_TIMEOUT,
-            patiently(|| async { removal.run().await.map_err(error::of_service) }),
-        )
-        .await
-        .ok()?
-        .ok()
+        let attempt = || async { removal.run().await.map_err(error::of_service) };
+        let removed = tokio::time::timeout(REMOVAL_TIMEOUT, patiently(attempt)).await;
+        removed.ok()?.ok()
     };
     if removed.await.is_none() {
         tracing::warn!("the key {key:?} of a waiter that has left may stay until its lease ends");

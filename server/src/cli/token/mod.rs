@@ -15,7 +15,7 @@ use conclave_base::util::units::duration_flag;
 use conclave_client::Conclave;
 use conclave_commands::credentials::CredentialFlags;
 use conclave_commands::terminal::make_output_private;
-use conclave_commands::token_list::{self, ListFlags};
+use conclave_commands::token_list::{self, TokenListFlags};
 use conclave_commands::tool::{Report, Status, ToolError, how_to_log_in};
 use conclave_security::security::{chosen_name, client_name, token_name};
 use conclave_shared::api::access::Permission;
@@ -74,7 +74,7 @@ pub(super) enum TokenCommand {
     #[command(after_help = token_list::HELP)]
     List {
         #[command(flatten)]
-        list: ListFlags,
+        list: TokenListFlags,
         #[command(flatten)]
         node: NodeFlags,
     },

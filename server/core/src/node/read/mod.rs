@@ -3,7 +3,10 @@
 //! A `stale` read takes this node's state as it is. The other levels first learn a *read index*, which
 //! covers every write that a client could see when the read arrived. Then they wait until the state has
 //! applied that index. `default` gets the index from the leader's lease, which relies on clocks
-//! (`consensus/leader_lease.rs`). `consistent` gets it from a quorum (`terms.rs`).
+//! (`node/consensus/leader_lease.rs`). `consistent` gets it from a quorum (`terms.rs`).
+//!
+//! `read_here` does that for every level. A `default` read of one key goes to the leader, and there to
+//! `read_under_lease`.
 
 mod age;
 pub mod backup;
