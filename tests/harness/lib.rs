@@ -13,7 +13,7 @@
 //! - [`http`]: the client, the shape of error responses, golden transcripts.
 //! - [`secured`]: secrets, tokens and HTTPS for secured clusters.
 //! - [`sse`]: the client for server-sent events.
-//! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
+//! - [`api`], [`tools`], [`folder_shell`]: helpers for the tests of routes and of commands.
 //! - [`python`]: runs scripts that use the Python client.
 //! - [`buckets`]: S3 servers for backups, and a proxy that adds faults.
 //! - [`identity_provider`]: an imitated provider for log-ins.
@@ -35,6 +35,7 @@ pub mod campaign;
 pub mod cluster;
 pub mod etcd;
 pub mod faults;
+pub mod folder_shell;
 pub mod http;
 pub mod identity_provider;
 pub mod linearizability;

@@ -2,6 +2,7 @@
 
 mod commands;
 mod failed_export;
+mod folder_parts;
 mod login;
 mod login_command;
 mod lost_log_lines;

@@ -12,68 +12,66 @@ const VALUE_BYTES: usize = 100_000;
 /// What a key such as `p/a00` counts with such a value.
 const KEY_BYTES: usize = 5 + VALUE_BYTES + 320;
 
-impl FolderShell {
-    /// Writes an export. Each group has the start of its names, their number and their values' size.
-    fn export(&self, groups: &[(&str, usize, usize)]) {
-        self.export_of("\u{1}", groups);
-    }
+/// Writes an export. Each group has the start of its names, their number and their values' size.
+fn export(shell: &FolderShell, groups: &[(&str, usize, usize)]) {
+    export_of(shell, "\u{1}", groups);
+}
 
-    fn export_of(&self, letter: &str, groups: &[(&str, usize, usize)]) {
-        let lines = groups.iter().flat_map(|&(start, keys, bytes)| {
-            (0..keys).map(move |n| {
-                let (key, value) = (format!("{start}{n:02}"), letter.repeat(bytes));
-                json!({"key": key, "value": value}).to_string() + "\n"
-            })
-        });
-        self.file("keys", &String::from_iter(lines));
-    }
+fn export_of(shell: &FolderShell, letter: &str, groups: &[(&str, usize, usize)]) {
+    let lines = groups.iter().flat_map(|&(start, keys, bytes)| {
+        (0..keys).map(move |n| {
+            let (key, value) = (format!("{start}{n:02}"), letter.repeat(bytes));
+            json!({"key": key, "value": value}).to_string() + "\n"
+        })
+    });
+    shell.file("keys", &String::from_iter(lines));
+}
 
-    async fn limit(&self, prefix: &str, bytes: usize) {
-        self.run(&format!("quota set {prefix} {bytes}"), 0).await;
-    }
+async fn set_quota(shell: &FolderShell, prefix: &str, bytes: usize) {
+    shell.run(&format!("quota set {prefix} {bytes}"), 0).await;
+}
 
-    async fn refuses_whole(&self, line: &str, prefix: &str) {
-        for flag in [" --dry-run", ""] {
-            let cause = format!("would take the prefix `{prefix}` to");
-            self.refuses(&format!("{line}{flag}"), 74, &cause).await;
-        }
+async fn refuses_whole(shell: &FolderShell, line: &str, prefix: &str) {
+    for flag in [" --dry-run", ""] {
+        let cause = format!("would take the prefix `{prefix}` to");
+        shell.refuses(&format!("{line}{flag}"), 74, &cause).await;
     }
+}
 
-    /// Returns the fewest keys that `p/` has had since a revision.
-    async fn fewest_keys(&self, since: u64) -> usize {
-        let mut fewest = usize::MAX;
-        for revision in since..=self.revision().await {
-            let query = format!("prefix=p/&keys=true&revision={revision}");
-            let keys = &self.listing(&query).await["keys"];
-            fewest = fewest.min(keys.as_array().expect("keys").len());
-        }
-        fewest
+/// Returns the fewest keys that `p/` has had since a revision.
+async fn fewest_keys(shell: &FolderShell, since: u64) -> usize {
+    let mut fewest = usize::MAX;
+    for revision in since..=shell.revision().await {
+        let query = format!("prefix=p/&keys=true&revision={revision}");
+        let keys = &shell.listing(&query).await["keys"];
+        fewest = fewest.min(keys.as_array().expect("keys").len());
     }
+    fewest
 }
 
 #[tokio::test]
 async fn a_plan_above_a_quota_writes_nothing() {
     let shell = FolderShell::start(&[]).await;
-    shell.export(&[("p/a", 14, VALUE_BYTES)]);
-    shell.limit("p/a", 14 * KEY_BYTES - 1).await;
-    shell.refuses_whole("apply keys p --parts", "p/a").await;
-    shell.limit("p/a", 14 * KEY_BYTES).await;
+    export(&shell, &[("p/a", 14, VALUE_BYTES)]);
+    set_quota(&shell, "p/a", 14 * KEY_BYTES - 1).await;
+    refuses_whole(&shell, "apply keys p --parts", "p/a").await;
+    set_quota(&shell, "p/a", 14 * KEY_BYTES).await;
     shell.run("apply keys p --parts", 0).await;
-    shell.limit("q", 14 * KEY_BYTES - 1).await;
-    shell.refuses_whole("mv -r p q --parts", "q").await;
+    set_quota(&shell, "q", 14 * KEY_BYTES - 1).await;
+    refuses_whole(&shell, "mv -r p q --parts", "q").await;
 }
 
 #[tokio::test]
 async fn keys_are_replaced_in_a_full_or_exceeded_quota_and_none_is_deleted_early() {
     let shell = FolderShell::start(&[]).await;
-    shell.export(&[("p/b", 14, VALUE_BYTES)]);
+    export(&shell, &[("p/b", 14, VALUE_BYTES)]);
     shell.run("import keys", 0).await;
     for (start, limit) in [("p/a", 14 * KEY_BYTES), ("p/c", 1)] {
-        shell.limit("p/", limit).await;
-        shell.export(&[(start, 14, VALUE_BYTES)]);
+        set_quota(&shell, "p/", limit).await;
+        export(&shell, &[(start, 14, VALUE_BYTES)]);
         let before = shell.revision().await;
         assert_eq!(shell.json("apply keys p --parts --prune").await["parts"], 2);
-        assert_eq!(shell.fewest_keys(before).await, 14);
+        assert_eq!(fewest_keys(&shell, before).await, 14);
     }
 }
 
@@ -81,16 +79,16 @@ async fn keys_are_replaced_in_a_full_or_exceeded_quota_and_none_is_deleted_early
 async fn a_rollback_is_judged_as_a_whole_and_its_parts_can_be_retried() {
     let shell = FolderShell::start(&[]).await;
     let all_bytes = 9 * (5 + 1_000_000 + 320);
-    shell.export_of("v", &[("p/a", 9, 1_000_000)]);
+    export_of(&shell, "v", &[("p/a", 9, 1_000_000)]);
     shell.run("import keys", 0).await;
     let good = shell.revision().await;
     shell.run("mv -r p q --parts", 0).await;
     shell.run("mv -r q p/b --parts", 0).await;
-    shell.limit("p/a", all_bytes - 1).await;
+    set_quota(&shell, "p/a", all_bytes - 1).await;
     let line = format!("rollback p --to {good} --parts");
-    shell.refuses_whole(&line, "p/a").await;
+    refuses_whole(&shell, &line, "p/a").await;
     shell.run("quota rm p/a", 0).await;
-    shell.limit("p/", 1).await;
+    set_quota(&shell, "p/", 1).await;
 
     let before = shell.revision().await;
     let body = json!({"prefix": "p/", "to": good, "parts": true}).to_string();
@@ -102,7 +100,7 @@ async fn a_rollback_is_judged_as_a_whole_and_its_parts_can_be_retried() {
     }
     shell.run(&line, 0).await;
     shell.run(&format!("diff p --from {good}"), 0).await;
-    assert_eq!(shell.fewest_keys(before).await, 9);
+    assert_eq!(fewest_keys(&shell, before).await, 9);
 }
 
 #[tokio::test]
@@ -116,15 +114,15 @@ async fn an_import_counts_what_it_replaces_also_with_a_limited_token() {
     );
     shell.file("token", &secret.token("create job write:p/a write:p/b"));
     let line = "import keys --token token --cacert ca";
-    shell.export_of("v", &[("p/a", 300, 0), ("p/b", 300, 10)]);
+    export_of(&shell, "v", &[("p/a", 300, 0), ("p/b", 300, 10)]);
     shell.run(line, 0).await;
     let admin = format!("--secret {}", text(&secret.file));
     let usage = shell.json(&format!("usage p/ {admin}")).await;
     let used = usage["bytes"].as_u64().expect("a size") as usize + 600 * 320;
     shell.run(&format!("quota set p/ {used} {admin}"), 0).await;
-    shell.export_of("v", &[("p/a", 300, 10), ("p/b", 300, 1)]);
-    shell.refuses_whole(line, "p/").await;
-    shell.export_of("v", &[("p/a", 300, 10), ("p/b", 300, 0)]);
+    export_of(&shell, "v", &[("p/a", 300, 10), ("p/b", 300, 1)]);
+    refuses_whole(&shell, line, "p/").await;
+    export_of(&shell, "v", &[("p/a", 300, 10), ("p/b", 300, 0)]);
     shell.run(&format!("{line} --dry-run"), 0).await;
     shell.run(line, 0).await;
     shell.run(&format!("diff p --source keys {admin}"), 0).await;

@@ -1,6 +1,6 @@
-//! Plans of several transactions.
+//! Plans of several transactions. Their megabytes take too long for `tests/quick`.
 
-use super::FolderShell;
+use conclave_tests::folder_shell::FolderShell;
 
 /// Starts a node, and writes a source of which eight keys fill one part.
 async fn with_large_source(keys: usize) -> FolderShell {
