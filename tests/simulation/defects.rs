@@ -19,7 +19,6 @@ pub(crate) enum Sabotage {
 }
 
 /// Runs until the defect causes `violation`. Other checks may fail too.
-#[expect(clippy::print_stdout, reason = "the figure that this test is for")]
 fn assert_noticed(sabotage: Sabotage, violation: &str) {
     let first = first_seed();
     for (runs, seed) in (1..=MAX_RUNS).zip(first..) {

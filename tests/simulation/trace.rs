@@ -13,7 +13,6 @@ static IS_ON: LazyLock<bool> = LazyLock::new(|| crate::single_seed().is_some());
 static START: OnceLock<Instant> = OnceLock::new();
 
 /// Prints an event, and each running node's role, term, and last, committed and applied index.
-#[expect(clippy::print_stdout, reason = "the trace")]
 pub(crate) fn trace(cluster: &SimCluster, event: impl Debug) {
     if !*IS_ON {
         return;
