@@ -18,7 +18,7 @@
 //!
 //! # Invariants
 //!
-//! Their numbers are unique across the crates.
+//! Comments cite these by number. The missing numbers are in the other crates.
 //!
 //! - **8.** A compatibility API contains no rule about consistency, leadership, time or storage.
 //! - **21.** The multi-master keys of a node depend only on the set of changes that it has received, which

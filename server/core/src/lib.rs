@@ -23,7 +23,7 @@
 //!
 //! # Invariants
 //!
-//! Their numbers are unique across the crates.
+//! Comments cite these by number. The missing numbers are in the other crates.
 //!
 //! - **3.** Nothing is acknowledged before it is durable: an entry after its group's `fdatasync`, a vote
 //!   before the reply. After a failed sync the process exits.

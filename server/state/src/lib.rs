@@ -11,7 +11,7 @@
 //!
 //! # Invariants
 //!
-//! Their numbers are unique across the crates.
+//! Comments cite these by number. The missing numbers are in the other crates.
 //!
 //! - **1.** [`apply`] is a pure function of (state, requests, index, command). Time enters only as the
 //!   command's `log_time_ms`, and never decreases. `wall_time_ms` is for display, and for the cluster's
