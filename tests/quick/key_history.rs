@@ -263,6 +263,57 @@ async fn the_command_offers_the_value_that_the_oldest_kept_change_replaced() {
 }
 
 #[tokio::test]
+async fn the_last_change_of_a_key_is_undone_after_other_keys_have_trimmed_it() {
+    let builder = Cluster::builder().args(&["-history-revisions", "20"]);
+    let mut cluster = builder.nodes(1).start().await;
+    let node = &cluster[0];
+    for key in ["changed", "deleted", "leased?ttl=1h"] {
+        put(node, key, "good").await;
+    }
+    let changed = put(node, "changed", "wrong").await;
+    node.delete("/api/keys/deleted").await.expect_status(200);
+    let last = put(node, "leased?ttl=1h", "wrong").await;
+    wait_for("a trimmed history", RECOVERED_WITHIN, async || {
+        put(node, "filler", &"x".repeat(20_000)).await;
+        let read = node.get(&format!("/api/keys/leased?revision={last}")).await;
+        (read.status == 410)
+            .then_some(())
+            .ok_or(read.status.to_string())
+    })
+    .await;
+    cluster[0].kill();
+    cluster[0].start().await;
+
+    let node = &cluster[0];
+    let listed = history(node, "changed").await;
+    assert_eq!(listed["versions"].as_array().unwrap().len(), 1, "{listed}");
+    assert_eq!(listed["versions"][0]["record"]["value"], "wrong");
+    assert_eq!(listed["complete"], false);
+    assert_eq!(value_at(node, "changed", changed).await.unwrap(), "wrong");
+    assert_eq!(
+        value_at(node, "changed", changed - 1).await.unwrap(),
+        "good"
+    );
+    for gone in [
+        format!("/api/keys/changed?revision={}", changed - 2),
+        format!("/api/keys?revision={changed}"),
+        format!("/api/events?since={changed}"),
+    ] {
+        assert_problem(&node.get(&gone).await, 410, "revision_gone");
+    }
+    let address = format!("--addr={}", node.http_address());
+    for key in ["changed", "deleted"] {
+        // The repetition finds the same change, and is replayed.
+        for _ in 0..2 {
+            let id = format!("--id=undo-of-{key}-0123456789");
+            run(cluster.folder(), &["undo", key, &id, &address], 0).await;
+        }
+        assert_eq!(node.get(&format!("/api/keys/{key}")).await.text(), "good");
+    }
+    run(cluster.folder(), &["undo", "leased", &address], 1).await;
+}
+
+#[tokio::test]
 async fn bad_moments_are_refused() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];

@@ -34,7 +34,7 @@ mod format4;
 mod format5;
 mod format6;
 mod healed;
-mod history3;
+mod histories;
 mod killed;
 mod marked;
 mod members;

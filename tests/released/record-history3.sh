@@ -1,5 +1,5 @@
 #!/bin/sh
-# Records a data directory whose history has format 3, for history3.rs. Needs curl.
+# Records a data directory whose history has format 3, for histories.rs. Needs curl.
 # Usage: record-history3.sh CONCLAVE NEW_FOLDER
 set -eu
 conclave=$1 folder=$2

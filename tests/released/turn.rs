@@ -16,7 +16,7 @@ const TURN_WITHIN: Duration = Duration::from_secs(180);
 #[derive(Clone, Copy)]
 pub(crate) enum Turn {
     Format6 = 247,
-    History3 = 248,
+    History = 248,
     Marked = 249,
     Format4 = 250,
     Format5 = 251,

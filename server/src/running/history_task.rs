@@ -1,11 +1,14 @@
 //! Opens a node's history, and runs the tasks that record and sync it.
 
+use std::sync::Arc;
+
 use anyhow::Context as _;
 use conclave_base::runtime::{self, Task};
 use conclave_core::events::Events;
 use conclave_core::history::{History, Limits};
-use conclave_core::storage::{DiskSpace, Identity, Storage};
+use conclave_core::storage::{DiskSpace, Identity, PublishedState, Storage};
 use conclave_shared::api::cluster::DiskState;
+use conclave_state::StateView;
 
 use super::disk;
 use crate::config::{Config, HistoryOptions};
@@ -47,8 +50,9 @@ impl HistoryTask {
                 runtime::blocking(move || History::open(&path, &owner, limits, log_end)).await?
             }
         };
-        if uses_spare_disk {
+        if config.data_dir.is_some() {
             let (disk, snapshots) = (disk.clone(), storage.snapshots.clone());
+            let revisions = if uses_spare_disk { revisions } else { u64::MAX };
             history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
         }
         let space = disk.clone();
@@ -65,6 +69,19 @@ impl HistoryTask {
             tasks: [recording, runtime::spawn(syncing)],
             history,
         })
+    }
+
+    /// Tells the history which changes are the last of their keys.
+    pub(super) fn compare_with(&self, state: &Arc<PublishedState>) {
+        // The state's events hold the history.
+        let state = Arc::downgrade(state);
+        self.history.compare_with_state(move |key| {
+            let of = |view: &StateView| {
+                let written = view.state.get(key).map(|it| it.mod_revision);
+                (view.state.revision(), written)
+            };
+            state.upgrade().map_or((0, None), |it| it.read(of))
+        });
     }
 
     /// Flushes and closes the history. Raft must have stopped.

@@ -97,6 +97,15 @@ impl Key {
         self.as_text().unwrap_or_else(|| leading_text(self))
     }
 
+    /// Returns the key's first folder, with its slash. A leading slash makes no folder: all keys of
+    /// Kubernetes have one.
+    #[must_use]
+    pub fn top_folder(&self) -> Option<&str> {
+        let text = self.leading_text();
+        let (slash, _) = text.match_indices('/').find(|(at, _)| *at > 0)?;
+        Some(&text[..=slash])
+    }
+
     #[must_use]
     pub fn starts_with(&self, prefix: &str) -> bool {
         self.as_bytes().starts_with(prefix.as_bytes())

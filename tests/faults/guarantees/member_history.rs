@@ -141,8 +141,10 @@ async fn a_stale_request_stays_on_its_node_and_names_the_start_of_its_history() 
     ] {
         assert_problem(&get(&target).await, 410, "revision_gone");
     }
-    let deleted = get("/api/keys/a/gone?history=true").await;
-    assert_problem(&deleted, 404, "key_not_found");
+    let unknown = get("/api/keys/a/never?history=true").await;
+    assert_problem(&unknown, 404, "key_not_found");
+    let deleted = get("/api/keys/a/gone?history=true").await.json();
+    assert_eq!(deleted["versions"].as_array().map(Vec::len), Some(1));
     let versions = get("/api/keys/a/same?history=true").await.json();
     assert_eq!(versions["versions"], json!([]));
     assert_eq!(versions["complete"], false);

@@ -1,5 +1,5 @@
-//! An upgrade and the way back keep the whole history. `cargo xtask rolling COMMIT` provides the
-//! earlier server.
+//! An upgrade keeps the whole history. The way back keeps all keys, and starts a new history.
+//! `cargo xtask rolling COMMIT` provides the earlier server.
 
 use conclave_tests::api::watch::{put, revision};
 use conclave_tests::cluster::run::Exit;
@@ -7,9 +7,6 @@ use conclave_tests::load::fleet::FleetApi;
 use conclave_tests::tools::DONE_WITHIN;
 use conclave_tests::{Cluster, TestNode, run_node};
 use serde_json::{Value, json};
-
-/// A node logs this when it sets its history aside.
-const SET_ASIDE: &str = "history cannot";
 
 struct DeletedKey {
     name: String,
@@ -123,20 +120,30 @@ async fn change_versions(args: &[&str]) {
         }
         node.set_binary(binary);
         node.start().await;
-        changes.check(node).await;
-        assert!(!node.stderr().contains(SET_ASIDE), "{}", node.log_tail());
+        let set_aside = std::fs::remove_dir_all(node.data_dir().join("history.broken-1"));
+        assert_eq!(set_aside.is_ok(), binary.is_some(), "{}", node.log_tail());
+        if binary.is_some() {
+            let present = node.get("/api/keys?prefix=quiet/").await.json();
+            assert_eq!(
+                present["keys"][0]["mod_revision"].as_u64(),
+                changes.quiet.pop()
+            );
+            changes = WrittenChanges::default();
+        } else {
+            changes.check(node).await;
+        }
     }
 }
 
 #[tokio::test]
 #[ignore = "runs in `cargo xtask rolling`"]
-async fn both_versions_find_what_the_log_still_has() {
+async fn an_upgrade_finds_what_the_log_still_has() {
     change_versions(&["-snapshot-log-bytes", "1073741824"]).await;
 }
 
 /// With so short a log, only the history itself has the earlier changes.
 #[tokio::test]
 #[ignore = "runs in `cargo xtask rolling`"]
-async fn both_versions_find_what_only_the_history_has() {
+async fn an_upgrade_finds_what_only_the_history_has() {
     change_versions(&["-snapshot-log-bytes", "1048576", "-snapshot-log-keep", "10"]).await;
 }

@@ -199,6 +199,8 @@ async fn a_node_reads_the_history_of_the_other_version() {
         cluster.form().await;
         let node = &cluster[0];
         let early = put(node, "a", "early").await;
+        // A node keeps the value that the last change has replaced.
+        put(node, "a", "between").await;
         trim(node, put(node, "a", "late").await).await;
         let read = node.get(&format!("/api/keys/a?revision={early}")).await;
         assert_eq!(read.expect_status(200).text(), "early");

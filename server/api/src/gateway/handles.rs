@@ -10,7 +10,9 @@ use std::sync::Arc;
 use conclave_core::events::{PastKeys, RingEntry};
 use conclave_core::node::locks::{Hold, HoldError, KeyTurn, QueuedKey};
 use conclave_core::node::read::differences::{ComparedPage, RevisionComparison};
-use conclave_core::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
+use conclave_core::node::read::history::{
+    ChangeQuery, HistoryPoint, ScanEnd, ShowChange, Versions,
+};
 use conclave_core::node::read::member_history::HistoryScope;
 use conclave_core::node::watch::CallNeeds;
 use conclave_core::node::watch::spans::SpanStream;
@@ -23,8 +25,7 @@ use conclave_shared::api::timeline::ClusterTimeline;
 use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 use conclave_state::StateView;
 use conclave_state::{
-    Batch, BatchOutcome, Change, ChangeSet, Key, LockLimit, LockName, Op, Record, Rejection, Span,
-    State,
+    Batch, BatchOutcome, Key, LockLimit, LockName, Op, Record, Rejection, Span, State,
 };
 
 use crate::multi::{self, Multi, PeerContact};
@@ -196,7 +197,7 @@ impl DataReader {
         &self,
         options: &ReadOptions,
         query: ChangeQuery,
-        show: fn(&ChangeSet, &Change) -> T,
+        show: ShowChange<T>,
     ) -> ReadResult<(Vec<T>, ScanEnd)> {
         self.0.changes(self.1, options, query, show).await
     }

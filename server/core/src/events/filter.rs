@@ -132,14 +132,12 @@ impl Filter {
     /// Returns whether the filter matches a change.
     #[must_use]
     pub fn matches(&self, change: &Change) -> bool {
-        self.has(ChangeKind::of(change))
-            && match change {
-                Change::Put { key, .. }
-                | Change::Delete { key, .. }
-                | Change::Expire { key, .. } => self.names.contain(key),
-                Change::Lock(change) => self.names.contain(change.lock.as_bytes()),
-                Change::Members { .. } => true,
-            }
+        self.selects(ChangeKind::of(change), change.name())
+    }
+
+    /// As [`Self::matches`], by the change's kind and [name](Change::name).
+    pub(crate) fn selects(&self, kind: ChangeKind, name: &[u8]) -> bool {
+        self.has(kind) && (kind == ChangeKind::Member || self.names.contain(name))
     }
 
     /// Returns whether the filter includes this kind of change.

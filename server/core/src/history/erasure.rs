@@ -1,8 +1,8 @@
 //! Erases the changes up to a revision.
 //!
 //! No segment holds both erased and later changes: the writer begins a new one between them. So
-//! trimming to that revision deletes every file with an erased value. sled has only revisions, times
-//! and offsets.
+//! trimming to that revision deletes every file with an erased value. No later change refers to an erased one,
+//! and the kept changes are all removed. sled has only revisions, times and offsets.
 //!
 //! Every step can be repeated, and a start repeats them all. So a crash needs no record of its own.
 
@@ -59,8 +59,9 @@ impl HistoryInner {
                 self.start_over(store, &mut writer, erased)?;
             }
             self.separate_erased(store, &mut writer, erased)?;
+            store.kept.lock().erase(erased)?;
             self.floor.fetch_max(erased, Ordering::AcqRel);
-            while self.drop_pages(store, &mut writer)? == TrimBacklog::Some {}
+            while self.drop_pages(store, &mut writer, None)? == TrimBacklog::Some {}
             self.trim(store, &mut writer)
         })?;
         drop(writer);

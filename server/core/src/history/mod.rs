@@ -12,6 +12,9 @@
 //! restarts after the gap. At startup, an unreadable store is renamed and replaced by an empty one
 //! (`recovery`). At run time, it is disabled. The node keeps serving in both cases.
 //!
+//! A replaced record is stored once: its change refers to the page that wrote it (`references`). When a
+//! page is trimmed, the changes that are the last of their keys are kept for undo (`kept`).
+//!
 //! A key's versions form a backward chain: each record has the revision that wrote it, and that
 //! revision's change holds the previous record. The name index (`names`) finds the deletions and
 //! expiries between two such chains, called *ends*, and serves reads by range. No key has an entry
@@ -20,18 +23,23 @@
 mod erasure;
 mod flusher;
 mod index;
+mod kept;
 mod names;
 mod page;
 mod query;
 mod recovery;
+mod references;
+mod room;
 mod scan;
 mod search;
 mod segments;
 mod store;
+mod stored;
 mod syncing;
 #[cfg(test)]
 mod tests;
 mod trim;
+mod walk;
 mod writer;
 
 use std::io;
@@ -55,7 +63,7 @@ pub use scan::{ChangeCursor, ChangeQuery, ScanEnd};
 
 use index::guarded;
 use store::Store;
-use trim::{DiskLimit, TrimBacklog};
+use trim::TrimBacklog;
 use writer::PageWriter;
 
 /// Bytes read from the ring at once.
@@ -89,8 +97,8 @@ const PAGES_PER_AGE: u32 = 64;
 pub struct Limits {
     /// Number of revisions to retain.
     pub revisions: u64,
-    /// Maximum total size of the change sets and their postings, in bytes. Disk usage adds sled and
-    /// up to one segment (16 MiB, or 1/64 of this limit).
+    /// Maximum total size of the change sets, their postings and the kept changes, in bytes. Disk usage
+    /// adds sled and up to one segment (16 MiB, or 1/64 of this limit).
     pub bytes: u64,
     /// Maximum age, as [`crate::events::AgeClock`] counts it.
     pub age: Duration,
@@ -138,8 +146,9 @@ struct HistoryInner {
     /// The store's directory; `None` for an in-memory history.
     path: Option<PathBuf>,
     limits: Limits,
-    disk_limit: OnceLock<DiskLimit>,
-    space_for_writes: OnceLock<trim::SpaceForWrites>,
+    disk_limit: OnceLock<room::DiskLimit>,
+    space_for_writes: OnceLock<room::SpaceForWrites>,
+    present: OnceLock<room::PresentRevisions>,
     /// `None` after the history is closed.
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
@@ -186,7 +195,7 @@ impl History {
     pub fn in_memory(limits: Limits) -> Self {
         let bytes = limits.bytes.min(MEMORY_BYTES);
         let limits = Limits { bytes, ..limits };
-        let store = Some(Arc::new(Store::in_memory(limits.segment_bytes())));
+        let store = Some(Arc::new(Store::in_memory(limits)));
         Self::at(None, limits, store, recovery::RecoveredHistory::default())
     }
 
@@ -201,6 +210,7 @@ impl History {
             limits,
             disk_limit: OnceLock::new(),
             space_for_writes: OnceLock::new(),
+            present: OnceLock::new(),
             oldest_wall_ms: AtomicU64::new(0),
             given_up: AtomicBool::new(store.is_none()),
             store: RwLock::new(store),

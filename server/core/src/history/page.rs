@@ -3,7 +3,8 @@
 //! ```text
 //! m                              format and cluster id
 //! mf                             revision after which history restarted following a gap
-//! ms                             last durable revision, and the end offset of the durable pages
+//! ms                             last durable revision, the end offset of the durable pages, and
+//!                                the segments that they refer to
 //! p [first u64]                  a page by its first revision: where it is, and its header
 //! n [last u64]                   a run of the name index by its last revision: where it is
 //! t [second u64] -> revision     newest revision at the end of that wall clock second, never
@@ -20,11 +21,15 @@ use conclave_base::util::encoding;
 use conclave_state::{Change, ChangeSet};
 
 use super::index::Index;
+use super::references::Pins;
 use super::segments::{EndOffset, SegmentOffset};
 use super::store::Store;
+use super::stored::StoredSet;
 
-/// The store's format. At startup, format 2 is converted, and any other is replaced.
-pub(super) const FORMAT: u8 = 3;
+/// The store's format. At startup, the older ones are converted, and any other is replaced.
+pub(super) const FORMAT: u8 = 4;
+/// Their pages are valid in the present format, which adds references and kept changes.
+pub(super) const OLDER_FORMATS: [u8; 2] = [2, 3];
 /// Format 2 also has an index entry for each deletion and expiry, between these names.
 pub(super) const FORMAT_2_ENDS: (&[u8], &[u8]) = (b"e", b"f");
 /// Longest encoding of the three numbers with which a change set begins.
@@ -33,11 +38,7 @@ const SET_TIMES_BYTES: usize = 30;
 pub(super) const BODY_BYTES: usize = 16 << 10;
 /// Size of a page's index record: segment offset, header and checksum.
 const RECORD_BYTES: usize = 16 + 60 + 4;
-/// Size of the largest change set that history stores, in bytes. One command may delete 10,000 keys
-/// with values of any size.
-pub(super) const MAX_SET_BYTES: usize = 256 << 20;
-/// Maximum body size. Fits the largest change set, whose encoding is smaller than its size in
-/// memory.
+/// Maximum body size. Far above that of any page.
 const MAX_BODY_BYTES: u32 = 1 << 30;
 
 pub(super) const META: &[u8] = b"m";
@@ -62,7 +63,7 @@ pub(super) struct PageHeader {
     pub(super) ends: u32,
     /// Running totals before this page.
     pub(super) before: Totals,
-    /// Bytes counted against the size limit.
+    /// Bytes counted against the size limit, with the records that are stored in front of the page.
     pub(super) bytes: u64,
     /// The newest wall clock time in the page.
     pub(super) wall_ms: u64,
@@ -76,7 +77,7 @@ pub(super) struct HistoryPage {
     pub(super) first: u64,
     pub(super) header: PageHeader,
     /// In revision order; never empty.
-    pub(super) sets: Vec<ChangeSet>,
+    pub(super) sets: Vec<StoredSet>,
     /// The encoded sets.
     pub(super) body: Vec<u8>,
 }
@@ -117,15 +118,6 @@ pub(super) fn ends(set: &ChangeSet) -> impl Iterator<Item = &[u8]> {
         Change::Delete { key, .. } | Change::Expire { key, .. } => Some(&**key),
         Change::Put { .. } | Change::Lock(_) | Change::Members { .. } => None,
     })
-}
-
-/// Appends a change set to a body.
-///
-/// # Errors
-///
-/// Serialisation failed, which is a bug. The body may end with a partial encoding.
-pub(super) fn append(set: &ChangeSet, body: &mut Vec<u8>) -> io::Result<()> {
-    encoding::append(set, body)
 }
 
 impl PageHeader {
@@ -251,8 +243,8 @@ impl PageRecord {
         let mut sets = Vec::with_capacity(header.sets as usize);
         let mut rest = &body[..];
         while !rest.is_empty() {
-            let (set, left) = postcard::take_from_bytes::<ChangeSet>(rest)
-                .map_err(|error| damaged(format!("page {first}: {error}")))?;
+            let (set, left) =
+                StoredSet::take(rest).map_err(|error| damaged(format!("page {first}: {error}")))?;
             sets.push(set);
             rest = left;
         }
@@ -334,25 +326,50 @@ pub(super) fn following(index: &Index, revision: u64) -> io::Result<Option<PageR
     }
 }
 
-/// Records the last durable revision and the end offset of its pages.
+/// The pages up to `end` hold every change up to `revision`.
+#[derive(Debug, Default)]
+pub(super) struct SyncPoint {
+    pub(super) revision: u64,
+    pub(super) end: EndOffset,
+    pub(super) pins: Pins,
+}
+
+/// Records a point that is durable.
 ///
 /// # Errors
 ///
 /// The store fails.
-pub(super) fn note_synced(index: &Index, revision: u64, end: EndOffset) -> io::Result<()> {
-    let numbers = [revision, end.segment, end.offset].map(u64::to_be_bytes);
-    index.insert(META_SYNCED, &numbers.concat())
+pub(super) fn note_synced(index: &Index, point: &SyncPoint) -> io::Result<()> {
+    let numbers = [point.revision, point.end.segment, point.end.offset];
+    let mut record = numbers.map(u64::to_be_bytes).concat();
+    for pin in &point.pins {
+        encoding::append(&pin, &mut record)?;
+    }
+    index.insert(META_SYNCED, &record)
 }
 
-/// Returns the values last recorded by [`note_synced`], or zeros if there are none.
+/// Returns the point that [`note_synced`] has recorded last, or zeros if there is none.
 ///
 /// # Errors
 ///
 /// The store fails, or the record is damaged.
-pub(super) fn synced(index: &Index) -> io::Result<(u64, EndOffset)> {
+pub(super) fn synced(index: &Index) -> io::Result<SyncPoint> {
     let Some(noted) = index.get(META_SYNCED)? else {
-        return Ok((0, EndOffset::default()));
+        return Ok(SyncPoint::default());
     };
-    let (segment, offset) = (number(&noted, 8)?, number(&noted, 16)?);
-    Ok((number(&noted, 0)?, EndOffset { segment, offset }))
+    let (revision, segment, offset) = (number(&noted, 0)?, number(&noted, 8)?, number(&noted, 16)?);
+    let (mut pins, mut rest) = (Pins::new(), &noted[24..]);
+    while !rest.is_empty() {
+        let ((pinned, last), left) = postcard::take_from_bytes::<(u64, u64)>(rest)
+            .map_err(|error| damaged(format!("the record of the last sync: {error}")))?;
+        // The history may have gone back since.
+        pins.insert(pinned, last.min(revision));
+        rest = left;
+    }
+    let end = EndOffset { segment, offset };
+    Ok(SyncPoint {
+        revision,
+        end,
+        pins,
+    })
 }

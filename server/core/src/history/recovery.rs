@@ -11,6 +11,7 @@ use conclave_base::util::floor_file;
 
 use super::index::{Index, guarded};
 use super::page::{self, PageRecord, damaged};
+use super::references::Pins;
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, Limits};
@@ -48,15 +49,15 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits, log_end: u64) -> Hi
     });
     match opened {
         Ok((store, recovered)) => {
+            let trimmed = floor_file::read(path).unwrap_or(0);
+            let trimmed = (trimmed, store.kept.lock().upto());
             let history = History::at(
                 Some(path.to_owned()),
                 limits,
                 Some(Arc::new(store)),
                 recovered,
             );
-            history
-                .0
-                .restore_floor(floor_file::read(path).unwrap_or(0), log_end);
+            history.0.restore_floor(trimmed, log_end);
             history
         }
         Err(error) => {
@@ -87,14 +88,17 @@ fn try_open(
         }
     }
     guarded(|| {
-        let store = Store::open(path, limits.segment_bytes())?;
-        if !is_new && store.index.get(page::META)?.is_none() {
+        let index = Index::open(path)?;
+        if !is_new && index.get(page::META)?.is_none() {
             return Err(damaged("its index has lost its contents"));
         }
-        check_owner(&store.index, owner)?;
+        check_owner(&index, owner)?;
+        let store = Store::open(path, index, limits)?;
         let was_ahead = rewind(&store.index, log_end)?;
         let recovered = recover(&store)?;
         store.load_runs(recovered.floor, recovered.taken)?;
+        let valid_upto = if was_ahead { 0 } else { log_end };
+        store.kept.lock().load(recovered.floor, valid_upto)?;
         if is_new || was_ahead {
             store.index.sync()?;
             fs::write(&mark, [])?;
@@ -134,21 +138,26 @@ fn set_aside(path: &Path) -> io::Result<PathBuf> {
     Ok(aside)
 }
 
-/// Checks the cluster and the format, and converts format 2. Trimming removes its needless entries.
+/// Checks the cluster and the format, and converts an older one. Trimming removes the needless entries
+/// of format 2.
 fn check_owner(index: &Index, owner: &str) -> io::Result<()> {
     let meta = [&[page::FORMAT], owner.as_bytes()].concat();
     match index.get(page::META)? {
         Some(found) if found == meta => {}
-        // A version that reads format 2 would silently miss the deletions that are stored from now
-        // on. So it must find the new format before anything else changes.
-        Some(found) if found.split_first() == Some((&2, owner.as_bytes())) => {
-            index.insert(page::META, &meta)?;
-            index.sync()?;
-        }
-        Some(found) if !matches!(found.first(), Some(&(2 | page::FORMAT))) => {
-            return Err(damaged("its format is not supported"));
-        }
-        Some(_) => return Err(damaged("it is the history of another cluster")),
+        Some(found) => match found.split_first() {
+            Some((format, _))
+                if *format != page::FORMAT && !page::OLDER_FORMATS.contains(format) =>
+            {
+                return Err(damaged("its format is not supported"));
+            }
+            // An older version would misread what is stored from now on. So it must find the new format
+            // before anything else changes.
+            Some((_, cluster)) if cluster == owner.as_bytes() => {
+                index.insert(page::META, &meta)?;
+                index.sync()?;
+            }
+            _ => return Err(damaged("it is the history of another cluster")),
+        },
         None if index.first(&[], &[0xff])?.is_some() => {
             return Err(damaged("its index has no format marker"));
         }
@@ -167,8 +176,8 @@ fn gap(index: &Index) -> io::Result<u64> {
 /// Marks the revisions after the log's end as unsynced, so that [`cut`] removes their pages. A log that
 /// has lost its end may give their numbers to other changes. Returns whether there were any.
 fn rewind(index: &Index, log_end: u64) -> io::Result<bool> {
-    let ((synced, end), gap) = (page::synced(index)?, gap(index)?);
-    let (mut kept, mut newest) = (synced.min(log_end), synced.max(gap));
+    let (mut synced, gap) = (page::synced(index)?, gap(index)?);
+    let (mut kept, mut newest) = (synced.revision.min(log_end), synced.revision.max(gap));
     let mut below = u64::MAX;
     while let Some(page) = page::at_or_below(index, below)?.filter(|it| it.header.last > log_end) {
         (kept, newest) = (kept.min(page.header.after), newest.max(page.header.last));
@@ -186,13 +195,14 @@ fn rewind(index: &Index, log_end: u64) -> io::Result<bool> {
         until = page::number(&name, 1)?.saturating_sub(1);
     }
     index.insert(page::META_FLOOR, &gap.min(log_end).to_be_bytes())?;
-    page::note_synced(index, kept, end)?;
+    synced.revision = kept;
+    page::note_synced(index, &synced)?;
     Ok(true)
 }
 
 fn recover(store: &Store) -> io::Result<RecoveredHistory> {
     let (index, gap) = (&store.index, gap(&store.index)?);
-    let synced = cut(store)?;
+    let (synced, pins) = cut(store)?;
     // `gap` is the revision after which history restarted. It may be newer than the last sync.
     let taken = synced.max(gap);
     // The newest time outlasts the pages.
@@ -201,13 +211,16 @@ fn recover(store: &Store) -> io::Result<RecoveredHistory> {
         Some((name, revision)) => (page::number(&name, 1)?, page::number(&revision, 0)?),
         None => (0, 0),
     };
+    let mut age_clock = AgeClock::default();
     let Some(last) = page::at_or_below(index, u64::MAX)? else {
+        age_clock.note_write(second * 1000, clock::now());
         return Ok(RecoveredHistory {
             floor: taken,
             taken,
             writer: PageWriter {
                 second,
                 newest_in_second,
+                age_clock,
                 ..PageWriter::starting_at(taken, page::Totals::default())
             },
         });
@@ -215,7 +228,6 @@ fn recover(store: &Store) -> io::Result<RecoveredHistory> {
     check(store, last, gap)?;
     let front = page::next(index, 0)?;
     let oldest = front.as_ref().map_or(0, |front| front.header.after);
-    let mut age_clock = AgeClock::default();
     age_clock.note_write(last.header.wall_ms, clock::now());
     Ok(RecoveredHistory {
         floor: oldest.max(gap),
@@ -225,28 +237,36 @@ fn recover(store: &Store) -> io::Result<RecoveredHistory> {
             second,
             newest_in_second: last.header.last,
             age_clock,
+            pins,
             ..PageWriter::starting_at(taken, last.header.through())
         },
     })
 }
 
-/// Truncates the index and the pages to the last synced revision, and returns it. Log replay
-/// restores the rest.
-fn cut(store: &Store) -> io::Result<u64> {
-    let index = &store.index;
-    let (synced, end) = page::synced(index)?;
+/// Truncates the index and the pages to the last synced revision, and returns it with the pins of
+/// those pages. Log replay restores the rest.
+fn cut(store: &Store) -> io::Result<(u64, Pins)> {
+    let (index, point) = (&store.index, page::synced(&store.index)?);
+    let synced = point.revision;
     while let Some(last) = page::at_or_below(index, u64::MAX)?.filter(|it| it.header.last > synced)
     {
         index.remove(&page::page_name(last.first))?;
     }
     // Trimming may have deleted a segment before the index change was durable.
-    while let Some(front) =
-        page::next(index, 0)?.filter(|it| !store.segments.has(it.position.segment))
-    {
+    let oldest = store
+        .segments
+        .sizes()
+        .first()
+        .map_or(u64::MAX, |(it, _)| *it);
+    let without_target = point.pins.range(..oldest).map(|(_, last)| *last);
+    let last_without_target = without_target.max().unwrap_or(0);
+    while let Some(front) = page::next(index, 0)?.filter(|it| {
+        !store.segments.has(it.position.segment) || it.header.after < last_without_target
+    }) {
         index.remove(&page::page_name(front.first))?;
     }
-    store.segments.cut(end)?;
-    Ok(synced)
+    store.segments.cut(point.end)?;
+    Ok((synced, point.pins))
 }
 
 /// Checks that the newest pages are intact and contiguous.

@@ -10,12 +10,13 @@ use serde::{Deserialize, Serialize};
 use super::names::PostingQuery;
 use super::page;
 use super::store::Store;
+use super::stored::{StoredChange, StoredSet};
 use super::{History, HistoryError};
 use crate::events::Filter;
 
 /// Maximum number of changes that one scan compares.
 const MAX_SCANNED_CHANGES: usize = 50_000;
-/// Size of the pages after which a scan ends, in bytes.
+/// Size of the pages and replaced records after which a scan ends, in bytes.
 const SCANNED_BYTES: u64 = 32 << 20;
 
 /// A position between two changes. The changes before it are those of earlier revisions, and the
@@ -64,7 +65,8 @@ pub struct ScanEnd {
 }
 
 impl History {
-    /// Passes the selected changes to `found`, newest first. Blocks.
+    /// Passes the selected changes to `found`, newest first, each with its set's other fields and its
+    /// position in that set. Blocks.
     ///
     /// # Errors
     ///
@@ -72,7 +74,7 @@ impl History {
     pub fn scan(
         &self,
         query: &ChangeQuery,
-        found: impl FnMut(&ChangeSet, &Change),
+        found: impl FnMut(&ChangeSet, &Change, usize),
     ) -> Result<ScanEnd, HistoryError> {
         let mut position = query.before;
         if *query.times.end() < u64::MAX {
@@ -92,11 +94,11 @@ impl History {
             found,
             room: query.limit,
             budget: MAX_SCANNED_CHANGES,
+            bytes: 0,
         };
         Ok(self.0.using(|store| {
-            let mut newest = open.iter().rev();
-            let is_cut = newest.try_for_each(|it| scan.set(it.set())).is_break()
-                || scan.pages(store)?.is_break();
+            let newest = open.iter().map(|it| StoredSet::whole(it.set())).collect();
+            let is_cut = scan.sets(store, newest)?.is_break() || scan.pages(store)?.is_break();
             // Trimming may have removed pages before the scan reached them.
             let floor = floor.max(self.0.query_floor().min(scan.position.newest_before()));
             let first_open = open.first().map(|entry| entry.set().wall_time_ms);
@@ -118,7 +120,7 @@ fn oldest_time(store: &Store, floor: u64) -> io::Result<Option<u64>> {
     let Some(page) = stored.map_or(Ok(None), |stored| stored.read(store))? else {
         return Ok(None);
     };
-    let mut kept = page.sets.iter();
+    let mut kept = page.sets.iter().map(|set| &set.head);
     let first = kept.find(|set| set.revision > floor && set.wall_time_ms > 0);
     Ok(first.map(|set| set.wall_time_ms))
 }
@@ -166,12 +168,13 @@ struct ChangeScan<'a, F> {
     /// Numbers of the changes that may still be selected, and compared.
     room: usize,
     budget: usize,
+    /// What was read so far.
+    bytes: u64,
 }
 
-impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
+impl<F: FnMut(&ChangeSet, &Change, usize)> ChangeScan<'_, F> {
     fn pages(&mut self, store: &Store) -> io::Result<ControlFlow<()>> {
         let mut newest = self.position.newest_before();
-        let mut bytes = 0;
         let mut candidates = ScanCandidates {
             after: u64::MAX,
             revisions: BTreeSet::new(),
@@ -186,17 +189,16 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
             if newest < stored.first {
                 continue;
             }
-            if bytes >= SCANNED_BYTES {
+            if self.bytes >= SCANNED_BYTES {
                 return Ok(ControlFlow::Break(()));
             }
-            bytes += u64::from(header.body);
             let Some(page) = stored.read(store)? else {
                 break;
             };
-            let mut sets = page.sets.iter().rev();
-            if sets.try_for_each(|set| self.set(set)).is_break() {
+            if self.sets(store, page.sets)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
+            self.bytes += u64::from(header.body);
             match stored.first.checked_sub(1) {
                 Some(older) => newest = older,
                 None => break,
@@ -205,38 +207,50 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn set(&mut self, set: &ChangeSet) -> ControlFlow<()> {
-        let revision = set.revision;
-        if revision > self.position.revision || revision <= self.floor {
-            return ControlFlow::Continue(());
-        }
-        let count = match revision == self.position.revision {
-            true => self.position.changes,
-            false => usize::MAX,
-        };
-        for (index, change) in set.changes.iter().enumerate().take(count).rev() {
-            let is_selected = self.selects(set, change);
-            if self.budget == 0 || (is_selected && self.room == 0) {
-                return ControlFlow::Break(());
+    fn sets(&mut self, store: &Store, sets: Vec<StoredSet>) -> io::Result<ControlFlow<()>> {
+        for StoredSet { head, changes } in sets.into_iter().rev() {
+            let revision = head.revision;
+            if revision > self.position.revision || revision <= self.floor {
+                continue;
             }
-            self.budget -= 1;
-            if is_selected {
-                self.room -= 1;
-                (self.found)(set, change);
-            }
-            self.position = ChangeCursor {
-                revision,
-                changes: index,
+            let count = match revision == self.position.revision {
+                true => self.position.changes,
+                false => usize::MAX,
             };
+            for (index, change) in changes.into_iter().enumerate().take(count).rev() {
+                let is_selected = self.selects(&head, &change);
+                let is_full = self.room == 0 || self.bytes >= SCANNED_BYTES;
+                if self.budget == 0 || (is_selected && is_full) {
+                    return Ok(ControlFlow::Break(()));
+                }
+                self.budget -= 1;
+                if is_selected {
+                    if let StoredChange::Referring(_) = change {
+                        self.bytes += change.replaces().map_or(0, |(_, bytes)| bytes as u64);
+                    }
+                    // The next scan finds the change trimmed.
+                    let Some(change) = change.load(&store.segments)? else {
+                        return Ok(ControlFlow::Break(()));
+                    };
+                    self.room -= 1;
+                    (self.found)(&head, &change, index);
+                }
+                self.position = ChangeCursor {
+                    revision,
+                    changes: index,
+                };
+            }
+            self.position = ChangeCursor::before(revision);
         }
-        self.position = ChangeCursor::before(revision);
-        ControlFlow::Continue(())
+        Ok(ControlFlow::Continue(()))
     }
 
-    fn selects(&self, set: &ChangeSet, change: &Change) -> bool {
+    fn selects(&self, set: &ChangeSet, change: &StoredChange) -> bool {
         let query = self.query;
         let labels = match change {
-            Change::Lock(change) => [Some(&*change.owner), set.breaker_of(change)],
+            StoredChange::Whole(Change::Lock(change)) => {
+                [Some(&*change.owner), set.breaker_of(change)]
+            }
             _ => [set.client.as_deref(), None],
         };
         let is_by = |text: &str| {
@@ -247,7 +261,7 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
             let mut labels = labels.iter().flatten();
             labels.any(|label| text.is_empty() || has_text(label))
         };
-        query.filter.matches(change)
+        query.filter.selects(change.kind(), change.name())
             && query.times.contains(&set.wall_time_ms)
             && query.client.as_deref().is_none_or(is_by)
     }

@@ -9,6 +9,7 @@ use super::HistoryInner;
 use super::names::{self, Posting, PostingQuery};
 use super::page::{self, damaged};
 use super::store::Store;
+use super::stored::StoredSet;
 use crate::events::{
     ChangeLocation, ChangeSearch, MissingChanges, PastRecord, ReplacedRecords, RingEntry,
 };
@@ -83,24 +84,32 @@ impl HistoryInner {
         search: &mut ChangeSearch,
     ) -> Result<bool, MissingChanges> {
         let after = search.after;
-        let mut entries = self.open_after(after);
-        if let Some(record) = page::following(&store.index, after)? {
-            let sets = record.read(store)?.into_iter().flat_map(|page| page.sets);
-            entries = sets
-                .filter(|set| set.revision > after)
-                .map(|set| Arc::new(RingEntry::new(set)))
-                .collect();
-        }
-        if entries.is_empty() {
+        let (open, filter) = (self.open_after(after), search.filter.clone());
+        let load = |set: StoredSet| {
+            let set = set.load(&store.segments, |it| filter.selects(it.kind(), it.name()))?;
+            io::Result::Ok(Arc::new(RingEntry::new(set.ok_or_else(|| missing(after))?)))
+        };
+        let (mut sets, open) = match page::following(&store.index, after)? {
+            Some(record) => (
+                record.read(store)?.map_or(Vec::new(), |it| it.sets),
+                Vec::new(),
+            ),
+            None => (Vec::new(), open),
+        };
+        sets.retain(|set| set.head.revision > after);
+        if sets.is_empty() && open.is_empty() {
             return Err(missing(after).into());
         }
-        for entry in &entries {
-            if !search.examine(entry)? {
+        let mut bytes = 0;
+        for entry in sets.into_iter().map(load).chain(open.into_iter().map(Ok)) {
+            let entry = entry?;
+            if !search.examine(&entry)? {
                 return Ok(false);
             }
+            bytes += entry.bytes();
         }
         // A next page that does not fit into the batch would be decoded twice.
-        Ok(search.has_room(entries.iter().map(|entry| entry.bytes()).sum()))
+        Ok(search.has_room(bytes))
     }
 
     /// See [`crate::events::Archive::find_replaced`].

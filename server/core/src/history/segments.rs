@@ -6,7 +6,8 @@
 //! pages/0000000000000008    page │ page │ … the active segment
 //! ```
 //!
-//! Segments are append-only. A segment is deleted once all its pages are trimmed.
+//! Segments are append-only. A segment is deleted once all its pages are trimmed, and no other page
+//! refers to it (`references`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions};
@@ -17,14 +18,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_base::platform::files::{self, FileExt as _};
 use parking_lot::{Mutex, RwLock};
+use serde::{Deserialize, Serialize};
 
 use super::page::damaged;
 
 /// The location of a page.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SegmentOffset {
     pub(super) segment: u64,
     pub(super) offset: u64,
+}
+
+impl SegmentOffset {
+    pub(super) const fn after(self, bytes: usize) -> Self {
+        let offset = self.offset + bytes as u64;
+        Self { offset, ..self }
+    }
 }
 
 /// The segment offset after the last page.
@@ -115,10 +124,7 @@ impl Segments {
     ///
     /// The disk fails; the segment must not be appended to again then.
     pub(super) fn append(&self, page: &[u8]) -> io::Result<SegmentOffset> {
-        let (number, segment) = match self.newest() {
-            Some((number, segment)) if segment.bytes() < self.segment_bytes => (number, segment),
-            _ => self.create()?,
-        };
+        let (number, segment) = self.active()?;
         let offset = segment.bytes();
         match &segment.content {
             SegmentData::File(file) => file.write_all_at(page, offset)?,
@@ -131,6 +137,31 @@ impl Segments {
             segment: number,
             offset,
         })
+    }
+
+    /// Returns where the next page will be.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub(super) fn next_position(&self) -> io::Result<SegmentOffset> {
+        let (segment, active) = self.active()?;
+        let offset = active.bytes();
+        Ok(SegmentOffset { segment, offset })
+    }
+
+    fn active(&self) -> io::Result<(u64, Arc<Segment>)> {
+        match self.newest() {
+            Some((number, segment)) if segment.bytes() < self.segment_bytes.max(1) => {
+                Ok((number, segment))
+            }
+            _ => self.create(),
+        }
+    }
+
+    /// Returns true if the next page will begin a segment.
+    pub(super) fn is_full(&self) -> bool {
+        self.end().offset >= self.segment_bytes
     }
 
     /// Makes the next page the first of its segment.
@@ -286,7 +317,24 @@ impl Segments {
 
     /// Returns the total size, bytes.
     pub(super) fn size(&self) -> u64 {
-        self.all.read().values().map(|it| it.bytes()).sum()
+        self.size_between(0, u64::MAX)
+    }
+
+    /// Returns the size of the segments from number `first` on and before `end`, bytes.
+    pub(super) fn size_between(&self, first: u64, end: u64) -> u64 {
+        self.all
+            .read()
+            .range(first..end)
+            .map(|(_, it)| it.bytes())
+            .sum()
+    }
+
+    /// Returns the number and the size of each segment, oldest first.
+    pub(super) fn sizes(&self) -> Vec<(u64, u64)> {
+        let all = self.all.read();
+        all.iter()
+            .map(|(number, it)| (*number, it.bytes()))
+            .collect()
     }
 
     /// Returns the number below which segments must be removed to free `bytes`.

@@ -8,19 +8,12 @@ use std::time::Duration;
 use conclave_base::runtime;
 use conclave_base::util::bulk_sync::SYNC_STEP_BYTES;
 
-use super::segments::EndOffset;
-use super::{History, HistoryInner, SPACE_CHECK_INTERVAL, page};
+use super::page::{self, SyncPoint};
+use super::{History, HistoryInner, SPACE_CHECK_INTERVAL};
 use crate::events::Archive as _;
 
 /// Time from a change to its sync, unless a step's worth of pages is stored sooner.
 const SYNC_DELAY: Duration = Duration::from_secs(2);
-
-/// The pages up to `end` hold every change up to `revision`.
-#[derive(Debug, Clone, Copy)]
-struct SyncPoint {
-    revision: u64,
-    end: EndOffset,
-}
 
 impl History {
     /// Syncs until the history is disabled. `sync_commit` makes the log's commit record of a revision
@@ -43,9 +36,10 @@ impl History {
             let (closing, syncing) = (self.0.clone(), self.0.clone());
             let round = async {
                 let point = runtime::blocking(move || closing.sync_point()).await??;
-                sync_commit(point.revision).await?;
-                runtime::blocking(move || syncing.sync_to(point)).await??;
-                io::Result::Ok(point.revision)
+                let revision = point.revision;
+                sync_commit(revision).await?;
+                runtime::blocking(move || syncing.sync_to(&point)).await??;
+                io::Result::Ok(revision)
             };
             // The history and the log report their own failures.
             let Ok(revision) = round.await else { return };
@@ -71,7 +65,7 @@ impl History {
 impl HistoryInner {
     /// Makes all archived changes durable.
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.sync_to(self.sync_point()?)
+        self.sync_to(&self.sync_point()?)
     }
 
     fn sync_point(&self) -> io::Result<SyncPoint> {
@@ -81,19 +75,20 @@ impl HistoryInner {
             Ok(SyncPoint {
                 revision: self.taken.load(Ordering::Acquire),
                 end: store.segments.end(),
+                pins: writer.pins.clone(),
             })
         })
     }
 
     /// Syncs the pages, and then records the point in the index.
-    fn sync_to(&self, point: SyncPoint) -> io::Result<()> {
+    fn sync_to(&self, point: &SyncPoint) -> io::Result<()> {
         let mut synced = self.synced.lock();
         if point.revision < *synced {
             return Ok(());
         }
         self.using(|store| {
             store.segments.sync()?;
-            page::note_synced(&store.index, point.revision, point.end)?;
+            page::note_synced(&store.index, point)?;
             store.index.sync()
         })?;
         *synced = point.revision;

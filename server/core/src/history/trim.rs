@@ -1,27 +1,34 @@
 //! Removes the oldest pages that exceed a limit.
 //!
-//! Trimming first raises the floor and deletes segments, which needs no free space. The index entries
-//! of those pages are removed afterwards, and only while the disk has room: sled keeps failing after
+//! Trimming first shows a page to the kept changes, raises the floor, and deletes segments. That needs no
+//! free space: without any, no change is kept. The index entries of those pages are removed afterwards, and only while the disk has room: sled keeps failing after
 //! one failed write.
 
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_base::runtime::clock;
 use conclave_base::util::floor_file;
 
 use super::index::Index;
-use super::page::{self, PageRecord};
+use super::kept::KeptRoom;
+use super::page::{self, PageHeader, PageRecord, damaged};
+use super::references::first_needed;
 use super::store::Store;
+use super::stored::StoredSet;
 use super::writer::PageWriter;
 use super::{History, HistoryInner};
-
-use conclave_base::util::disk_room::DiskRoom;
 
 /// Maximum pages dropped in one step, and index entries removed: more than a write adds, but too few
 /// to delay the next write.
 const MAX_DROPPED_PAGES: usize = 4_096;
 const MAX_REMOVED_ENTRIES: usize = 1_024;
+/// Size of the pages after which a step ends, in bytes. Each is read for the kept changes.
+const MAX_DROPPED_BYTES: u64 = 32 << 20;
+/// A step that cannot end early gives up the kept changes after this time. Otherwise waiting writes could
+/// disable the whole history.
+const LONGEST_STEP: Duration = Duration::from_secs(4);
 /// A large revision waits 3 s for the space of deleted segments. After 5 s, waiting writes would disable
 /// the history.
 const MAX_FREEING_CHECKS: usize = 60;
@@ -36,44 +43,17 @@ pub(super) enum TrimBacklog {
     Some,
 }
 
-/// Limits the revisions before the newest `revisions` to what the disk can spare.
-pub(super) struct DiskLimit {
-    revisions: u64,
-    room: Box<dyn Fn() -> DiskRoom + Send + Sync>,
-}
-
-/// Takes the bytes of the history, and those that it is about to store. Returns how many it must delete
-/// for writes to go on, or `None` if the new bytes cannot fit. May block.
-pub(super) type SpaceForWrites = Box<dyn Fn(u64, u64) -> Option<u64> + Send + Sync>;
-
 impl History {
-    /// Lets even the newest revisions go, as far as `needed_of` asks for the history's bytes. Later
-    /// calls are ignored.
-    pub fn yield_to_writes(
-        &self,
-        needed_of: impl Fn(u64, u64) -> Option<u64> + Send + Sync + 'static,
-    ) {
-        drop(self.0.space_for_writes.set(Box::new(needed_of)));
-    }
-
-    /// Keeps more than the newest `revisions` only while the disk can spare the space. `room` may
-    /// block. Later calls are ignored.
-    pub fn limit_by_disk(
-        &self,
-        revisions: u64,
-        room: impl Fn() -> DiskRoom + Send + Sync + 'static,
-    ) {
-        let room = Box::new(room);
-        drop(self.0.disk_limit.set(DiskLimit { revisions, room }));
-    }
-
-    /// Trims every change that is archived. Blocks.
+    /// Trims every change that is archived, and keeps none. Blocks.
     pub(crate) fn trim_all(&self) {
         let mut writer = self.0.writer.lock();
         // A failure has already been logged and has disabled history.
         drop(self.0.using(|store| {
-            self.0.close_page(store, &mut writer)?;
-            self.0.floor.fetch_max(self.0.taken(), Ordering::AcqRel);
+            let taken = self.0.taken();
+            store.kept.lock().clear(taken)?;
+            self.0.start_over(store, &mut writer, taken)?;
+            // Otherwise a start could trim the pages again, and keep their changes.
+            store.index.sync()?;
             self.0.trim(store, &mut writer)
         }));
     }
@@ -91,11 +71,18 @@ impl HistoryInner {
     pub(super) fn free_space(&self) {
         let mut writer = self.writer.lock();
         // A failure has already been logged and has disabled history.
-        drop(self.using(|store| self.drop_pages(store, &mut writer)));
+        drop(self.using(|store| {
+            let mut kept = store.kept.lock();
+            if kept.size() > 0 {
+                kept.clear(0)?;
+            }
+            drop(kept);
+            self.drop_pages(store, &mut writer, Some(KeptRoom::NONE))
+        }));
     }
 
     pub(super) fn trim(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
-        let backlog = self.drop_pages(store, writer)?;
+        let backlog = self.drop_pages(store, writer, None)?;
         let floor = self.floor();
         if let Some(path) = &self.path
             && writer.recorded_floor != floor
@@ -103,17 +90,19 @@ impl HistoryInner {
         {
             writer.recorded_floor = floor;
         }
-        if writer.cleaned_floor != Some(floor) {
+        let needless = floor.min(store.kept.lock().synced());
+        if writer.cleaned != Some((floor, needless)) {
             store.trim_runs(floor)?;
             // Every later time still resolves to the newest change, although that is trimmed.
             if writer.second > 0 && writer.newest_in_second == floor {
                 let name = page::time_name(writer.second);
                 store.index.insert(&name, &floor.to_be_bytes())?;
             }
-            if !clean_index(&store.index, floor)? {
+            if !clean_index(&store.index, needless)? {
                 return Ok(TrimBacklog::Some);
             }
-            writer.cleaned_floor = Some(floor);
+            writer.pins.retain(|_, last| *last > needless);
+            writer.cleaned = Some((floor, needless));
         }
         Ok(backlog)
     }
@@ -129,22 +118,24 @@ impl HistoryInner {
         let (segments, Some(needed_of)) = (&store.segments, self.space_for_writes.get()) else {
             return Ok(true);
         };
-        let needed = match needed_of(segments.size(), incoming) {
+        let size = segments.size() + store.kept.lock().size();
+        let needed = match needed_of(size, incoming) {
             Some(0) => return Ok(true),
             Some(needed) => needed,
             None => return Ok(false),
         };
-        let first_kept = segments.first_after_freeing(needed);
-        while let Some(front) = writer.front.filter(|it| it.position.segment < first_kept) {
-            self.floor.fetch_max(front.header.last, Ordering::AcqRel);
-            writer.front = page::next(&store.index, front.first)?;
+        let (first_kept, mut room) = (segments.first_after_freeing(needed), None);
+        if needed > segments.size() {
+            store.kept.lock().clear(0)?;
+            room = Some(KeptRoom::NONE);
         }
-        segments.remove_before(first_kept.min(segments.end().segment))?;
+        self.drop_upto_segment(store, writer, first_kept, &mut room)?;
+        store.remove_before(first_kept.min(segments.end().segment))?;
 
         // One large revision can fill the disk with the segment that is being appended to.
         if first_kept == u64::MAX {
             segments.begin_next()?;
-            segments.remove_before(segments.end().segment)?;
+            store.remove_before(segments.end().segment)?;
         }
         if !std::mem::replace(&mut writer.has_yielded, true) {
             tracing::warn!(
@@ -165,53 +156,143 @@ impl HistoryInner {
     }
 
     /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.
+    /// Without a `room` for kept changes, it is measured.
     pub(super) fn drop_pages(
         &self,
         store: &Store,
         writer: &mut PageWriter,
+        mut room: Option<KeptRoom>,
     ) -> io::Result<TrimBacklog> {
         self.make_room(store, writer, 0)?;
         let too_old = writer.age_clock.cutoff_ms(self.limits.age);
         let disk_limit = self.disk_limit.get();
-        let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
+        let disk_limit = disk_limit.filter(|it| writer.retained().revisions > it.revisions);
         // A size that cannot be read now, as without a free descriptor, is read in the next step.
         let excess = disk_limit.and_then(|it| Some((it.room)().excess(store.size().ok()?)));
         let by_size = store.segments.first_after_freeing(excess.unwrap_or(0));
         let first_affordable = match writer.front.zip(disk_limit) {
             // Dropping a part of a segment would free nothing.
-            Some((front, limit)) if front.position.segment < by_size => {
+            Some((front, limit)) if first_needed(&writer.pins, &front) < by_size => {
                 let needed = first_of_newest(&store.index, writer, front, limit.revisions)?;
-                by_size.min(needed.position.segment)
+                by_size.min(first_needed(&writer.pins, &needed))
             }
             _ => 0,
         };
 
-        let mut dropped = 0;
-        while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
-            let (kept, header) = (writer.kept(), &front.header);
-            let newer_revisions = kept.revisions - u64::from(header.sets);
+        // What this step adds to the kept changes counts in the next one, after their compaction.
+        let kept_bytes = store.kept.lock().size();
+        let (mut dropped, mut dropped_bytes, mut has_backlog) = (0, 0, false);
+        while let Some(front) = writer.front {
+            let (retained, header) = (writer.retained(), &front.header);
+            let first_segment = first_needed(&writer.pins, &front);
+            let pinned = store
+                .segments
+                .size_between(first_segment, front.position.segment);
+            // The rest of the pinned segments is within the one segment that the disk usage adds.
+            let counted = header.bytes.saturating_sub(u64::from(header.body));
+            let beside = pinned
+                .saturating_sub(counted)
+                .min(self.limits.longest_reach())
+                + kept_bytes;
             let is_needless = header.last <= self.floor()
-                || newer_revisions >= self.limits.revisions
-                || front.position.segment < first_affordable
-                || kept.bytes > self.limits.bytes
+                || retained.revisions - u64::from(header.sets) >= self.limits.revisions
+                || first_segment < first_affordable
+                || retained.bytes + beside > self.limits.bytes
                 || header.wall_ms < too_old;
-            if !is_needless {
+            has_backlog = dropped == MAX_DROPPED_PAGES || dropped_bytes >= MAX_DROPPED_BYTES;
+            if !is_needless || has_backlog {
                 break;
             }
-            self.floor.fetch_max(header.last, Ordering::AcqRel);
-            writer.front = page::next(&store.index, front.first)?;
+            if header.wall_ms < too_old && header.last > store.kept.lock().upto() {
+                store.kept.lock().clear(header.last)?;
+            }
+            dropped_bytes += self.drop_front(store, writer, front, &mut room)?;
             dropped += 1;
         }
-        let first_needed = writer.front.map_or(store.segments.end(), |it| it.position);
-        store.segments.remove_before(first_needed.segment)?;
+        let mut kept = store.kept.lock();
+        kept.attempt(0, |kept| kept.finish(too_old, || self.kept_room(store)))?;
+        drop(kept);
+        let first_segment = writer.front.map(|it| first_needed(&writer.pins, &it));
+        store.remove_before(first_segment.unwrap_or(store.segments.end().segment))?;
         if dropped > 0 || self.oldest_wall_ms.load(Ordering::Relaxed) == 0 {
             self.note_oldest_time(store, writer)?;
         }
 
         Ok(match disk_limit {
-            _ if dropped == MAX_DROPPED_PAGES => TrimBacklog::Some,
+            _ if has_backlog => TrimBacklog::Some,
             Some(_) => TrimBacklog::WhenDiskFills,
             None => TrimBacklog::Nothing,
+        })
+    }
+
+    /// Drops all pages that need a segment before `end`, in one step.
+    pub(super) fn drop_upto_segment(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        end: u64,
+        room: &mut Option<KeptRoom>,
+    ) -> io::Result<()> {
+        let (began, mut bytes) = (clock::now(), 0);
+        while let Some(front) = writer
+            .front
+            .filter(|it| first_needed(&writer.pins, it) < end)
+        {
+            if bytes > MAX_DROPPED_BYTES && clock::since(began) > LONGEST_STEP {
+                *room = Some(KeptRoom::NONE);
+            }
+            bytes += self.drop_front(store, writer, front, room)?;
+        }
+        Ok(())
+    }
+
+    /// Raises the floor past the oldest page. Returns the number of bytes that were read for that.
+    fn drop_front(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        front: PageRecord,
+        room: &mut Option<KeptRoom>,
+    ) -> io::Result<u64> {
+        let mut bytes = 0;
+        let sets = || {
+            bytes = u64::from(front.header.body);
+            Ok(front.read(store)?.map(|page| page.sets))
+        };
+        self.show_to_kept(store, &front.header, sets, room)?;
+        self.floor.fetch_max(front.header.last, Ordering::AcqRel);
+        writer.front = page::next(&store.index, front.first)?;
+        Ok(bytes)
+    }
+
+    /// Shows the sets of a page to the kept changes, unless they have seen it.
+    pub(super) fn show_to_kept(
+        &self,
+        store: &Store,
+        page: &PageHeader,
+        sets: impl FnOnce() -> io::Result<Option<Vec<StoredSet>>>,
+        room: &mut Option<KeptRoom>,
+    ) -> io::Result<()> {
+        let mut kept = store.kept.lock();
+        if page.last <= kept.upto() {
+            return Ok(());
+        }
+        let room = room.get_or_insert_with(|| self.kept_room(store));
+        if room.bytes == 0 {
+            return kept.clear(page.last);
+        }
+        if page.after > kept.upto() {
+            kept.clear(page.after)?;
+        }
+        kept.attempt(page.last, |kept| {
+            let sets = sets()?.ok_or_else(|| damaged("a page is missing"))?;
+            let (seen, may_be_last) = (kept.upto(), |key: &_, at, is_put| {
+                self.may_be_last(key, at, is_put)
+            });
+            for set in sets.into_iter().filter(|set| set.head.revision > seen) {
+                kept.see(set, &store.segments, room, may_be_last)?;
+            }
+            kept.advance(page.last)
         })
     }
 

@@ -8,9 +8,12 @@ use conclave_base::runtime::clock;
 use conclave_state::ChangeSet;
 
 use super::index::Index;
+use super::kept::KeptChanges;
 use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
+use super::references::{PageEncoder, Pins, ReferenceReach, ReferenceTargets};
 use super::store::Store;
+use super::stored::{StoredSet, encoded_bytes};
 use super::trim::TrimBacklog;
 use super::{HistoryInner, PULL_BYTES};
 use crate::events::{AgeClock, RingEntry};
@@ -18,8 +21,14 @@ use crate::events::{AgeClock, RingEntry};
 /// State that only the writing task uses.
 #[derive(Debug, Default)]
 pub(super) struct PageWriter {
-    /// The open page: its encoded change sets.
+    /// The size of the open page's change sets without references.
+    pub(super) open_bytes: usize,
+    /// The buffer in which a page is encoded.
     pub(super) body: Vec<u8>,
+    pub(super) targets: ReferenceTargets,
+    pub(super) pins: Pins,
+    /// The segment at whose start the reach of references was measured, and that reach in bytes.
+    pub(super) reach: Option<(u64, u64)>,
     /// The open page's header, updated as change sets are added.
     pub(super) header: PageHeader,
     /// First revision of the open page; `None` while it is empty.
@@ -33,8 +42,8 @@ pub(super) struct PageWriter {
     pub(super) age_clock: AgeClock,
     /// The floor that `floor_file` holds.
     pub(super) recorded_floor: u64,
-    /// The floor up to which the index has no needless entries.
-    pub(super) cleaned_floor: Option<u64>,
+    /// The floor at the last cleaning of the index, and the revision up to which that was cleaned.
+    pub(super) cleaned: Option<(u64, u64)>,
     /// The last erased revision after which a new segment is known to begin.
     pub(super) separated: u64,
     /// This process has deleted history to make room for writes, and has logged that.
@@ -51,6 +60,7 @@ impl PageWriter {
     }
 
     fn count(&mut self, set: &ChangeSet, body: usize) {
+        self.open_bytes += body;
         let header = &mut self.header;
         header.ends += page::ends(set).count() as u32;
         header.sets += 1;
@@ -63,7 +73,7 @@ impl PageWriter {
     }
 
     /// Returns the retained totals, including the open page.
-    pub(super) fn kept(&self) -> Totals {
+    pub(super) fn retained(&self) -> Totals {
         let now = self.header.through();
         let front = self.front.map_or(self.header.before, |it| it.header.before);
         Totals {
@@ -151,13 +161,14 @@ impl HistoryInner {
         done.unwrap_or(TrimBacklog::Nothing)
     }
 
-    /// Repeats the trimming that a crash has undone. Otherwise log replay would bring those changes
-    /// back.
-    pub(super) fn restore_floor(&self, recorded: u64, log_end: u64) {
+    /// Repeats the trimming that a crash has undone, as far as `floor_file` or the kept changes know of
+    /// it. Otherwise log replay would bring those changes back.
+    pub(super) fn restore_floor(&self, (recorded, seen): (u64, u64), log_end: u64) {
         self.writer.lock().recorded_floor = recorded;
-        if (self.floor() + 1..=log_end).contains(&recorded) {
-            self.floor.store(recorded, Ordering::Release);
-            self.take(recorded, &[]);
+        let floor = if recorded <= log_end { recorded } else { 0 }.max(seen);
+        if floor > self.floor() {
+            self.floor.store(floor, Ordering::Release);
+            self.take(floor, &[]);
         }
     }
 
@@ -174,7 +185,7 @@ impl HistoryInner {
     /// Returns the range and size of the history.
     #[cfg(test)]
     pub(super) fn stats(&self) -> io::Result<super::Stats> {
-        let revisions = self.writer.lock().kept().revisions;
+        let revisions = self.writer.lock().retained().revisions;
         Ok(super::Stats {
             oldest: self.floor() + 1,
             revisions,
@@ -192,13 +203,19 @@ impl HistoryInner {
     ) -> io::Result<()> {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
-        store.index.insert(page::META_FLOOR, &floor.to_be_bytes())?;
-        if writer.front.is_some() && self.floor() < floor {
+        if writer.front.is_some() && self.floor() < floor && taken < floor {
             tracing::warn!(
                 "history starts over at revision {}: changes after revision {taken} are missing",
                 floor + 1
             );
         }
+        let mut kept = store.kept.lock();
+        match kept.upto() < floor {
+            true => kept.clear(floor)?,
+            false => kept.attempt(floor, KeptChanges::sync)?,
+        }
+        drop(kept);
+        store.index.insert(page::META_FLOOR, &floor.to_be_bytes())?;
         writer.header = empty_page(floor, writer.header.before);
         self.floor.store(floor, Ordering::Release);
         self.taken.store(floor, Ordering::Release);
@@ -224,35 +241,53 @@ impl HistoryInner {
         if entry.revision() > erased {
             self.separate_erased(store, writer, erased)?;
         }
-        // The disk's reserve has room for one batch of smaller revisions.
-        let (revision, bytes) = (entry.revision(), entry.bytes());
-        if bytes > page::MAX_SET_BYTES
-            || (bytes > PULL_BYTES && !self.make_room(store, writer, bytes as u64)?)
-        {
-            tracing::warn!(
-                "revision {revision} is too large for the history or its disk ({bytes} bytes)"
-            );
-            return self.start_over(store, writer, revision);
-        }
+        let bytes = encoded_bytes(entry.set())?;
         let first_ms = self.first_open_wall_ms();
         let span_ms = first_ms.map(|first| entry.set().wall_time_ms.saturating_sub(first));
-        if span_ms > Some(clock::millis(self.limits.page_span())) {
+        if span_ms > Some(clock::millis(self.limits.page_span()))
+            || writer.open_bytes + bytes > page::BODY_BYTES
+        {
             self.close_page(store, writer)?;
-        }
-        let start = writer.body.len();
-        page::append(entry.set(), &mut writer.body)?;
-        let bytes = writer.body.len() - start;
-        if start > 0 && writer.body.len() > page::BODY_BYTES {
-            let own = writer.body.split_off(start);
-            self.close_page(store, writer)?;
-            writer.body = own;
         }
         writer.count(entry.set(), bytes);
         self.open.write().push(entry.clone());
         self.taken.store(entry.revision(), Ordering::Release);
-        if writer.body.len() > page::BODY_BYTES {
+
+        // The disk's reserve has room for one batch of smaller revisions.
+        if bytes > PULL_BYTES
+            && (bytes as u64 > self.limits.bytes || !self.make_room(store, writer, bytes as u64)?)
+        {
+            return self.trim_unstored(store, writer, entry.set());
+        }
+        if bytes > page::BODY_BYTES {
             self.close_page(store, writer)?;
         }
+        Ok(())
+    }
+
+    /// Trims all pages, and then the open one, whose only set has no room.
+    fn trim_unstored(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        set: &ChangeSet,
+    ) -> io::Result<()> {
+        if writer.front.is_some() {
+            tracing::warn!(
+                "history starts over: revision {} has {} bytes, which -history-bytes or the disk \
+                 has no room for",
+                set.revision,
+                writer.open_bytes
+            );
+        }
+        let mut room = None;
+        self.drop_upto_segment(store, writer, u64::MAX, &mut room)?;
+        let sets = || Ok(Some(vec![StoredSet::whole(set)]));
+        self.show_to_kept(store, &writer.header, sets, &mut room)?;
+        writer.index(&store.index, [set].into_iter())?;
+        (writer.first, writer.open_bytes) = (None, 0);
+        self.start_over(store, writer, set.revision)?;
+        self.open.write().clear();
         Ok(())
     }
 
@@ -261,15 +296,12 @@ impl HistoryInner {
         let Some(first) = writer.first.take() else {
             return Ok(());
         };
-        let header = PageHeader {
-            body: writer.body.len() as u32,
-            ..writer.header
-        };
-        let stored = page::write(store, first, header, &writer.body)?;
         // The open page cannot change meanwhile, because the caller holds the writer lock.
-        let sets = self.open.read().clone();
-        writer.index(&store.index, sets.iter().map(|entry| entry.set()))?;
-        store.index_names(&stored, &writer.body, sets.iter().map(|entry| entry.set()))?;
+        let entries = self.open.read().clone();
+        let (sets, header) = self.encode(store, writer, &entries)?;
+        let stored = page::write(store, first, header, &writer.body)?;
+        writer.index(&store.index, entries.iter().map(|entry| entry.set()))?;
+        store.index_names(&stored, &writer.body, &sets)?;
         // Clear only after storing: readers check the open page first, so they never miss a change.
         self.open.write().clear();
         writer.front.get_or_insert(stored);
@@ -277,5 +309,38 @@ impl HistoryInner {
         writer.body.clear();
         writer.body.shrink_to(page::BODY_BYTES * 2);
         Ok(())
+    }
+
+    /// Encodes the open page into the writer's buffer. Returns its sets as they are stored, and its header.
+    fn encode(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        entries: &[Arc<RingEntry>],
+    ) -> io::Result<(Vec<StoredSet>, PageHeader)> {
+        let segment = store.segments.end().segment;
+        let measured = writer.reach.filter(|(at, _)| *at == segment);
+        let measured = measured.unwrap_or_else(|| (segment, self.present_reach(store)));
+        let (mut header, open_bytes) = (writer.header, std::mem::take(&mut writer.open_bytes));
+        let mut encoder = PageEncoder {
+            reach: ReferenceReach {
+                floor: self.query_floor(),
+                bytes: writer.reach.insert(measured).1,
+                ms: clock::millis(self.limits.page_span()),
+            },
+            segments: &store.segments,
+            targets: &mut writer.targets,
+            pins: &mut writer.pins,
+            written_bytes: header.before.bytes,
+            body: &mut writer.body,
+            outside_bytes: 0,
+        };
+        let is_large = open_bytes > PULL_BYTES;
+        let sets = entries.iter().map(|it| encoder.append(it.set(), is_large));
+        let sets = sets.collect::<io::Result<_>>()?;
+        header.body = encoder.body.len() as u32;
+        header.bytes += u64::from(header.body) + encoder.outside_bytes;
+        header.bytes -= open_bytes as u64;
+        Ok((sets, header))
     }
 }

@@ -76,7 +76,7 @@ fn cursor(text: &str) -> Result<ChangeCursor, Failure> {
     })
 }
 
-fn recorded(set: &ChangeSet, change: &Change) -> RecordedEvent {
+fn recorded(set: &ChangeSet, change: &Change, _position: usize) -> RecordedEvent {
     match change {
         Change::Put {
             key,

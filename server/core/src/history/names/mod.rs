@@ -15,12 +15,12 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_state::ChangeSet;
 use parking_lot::RwLock;
 
 use super::HistoryInner;
 use super::page::{self, PageRecord};
 use super::store::Store;
+use super::stored::StoredSet;
 pub(super) use posting::{Posting, PostingQuery, read_changes};
 pub(super) use run::RunCoverage;
 use run::{OpenRun, PostingVisitor, StoredRun};
@@ -69,11 +69,11 @@ impl Store {
     }
 
     /// Adds the page that was just stored.
-    pub(super) fn index_names<'a>(
+    pub(super) fn index_names(
         &self,
         page: &PageRecord,
         body: &[u8],
-        sets: impl Iterator<Item = &'a ChangeSet>,
+        sets: &[StoredSet],
     ) -> io::Result<()> {
         self.names.open.write().add(page, body, sets)?;
         let open = self.names.open.read();
@@ -178,7 +178,7 @@ impl Store {
         while let Some(record) = page::following(&self.index, run.coverage.last)?
             && let Some(page) = record.read(self)?
         {
-            run.add(&record, &page.body, page.sets.iter())?;
+            run.add(&record, &page.body, &page.sets)?;
             let last = run.coverage.last;
             if run.is_full()
                 || self.run_of(last + 1).is_some()

@@ -1,27 +1,23 @@
 //! A posting describes one stored change, so that it can be found and read without its page.
 
 use std::io;
-use std::sync::Arc;
 
-use conclave_state::{Change, ChangeSet};
-use postcard::ser_flavors::Size;
+use conclave_state::ChangeSet;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::events::{ChangeKind, ChangeLocation, NameRange};
+use crate::events::{ChangeLocation, NameRange};
 use crate::history::page::damaged;
 use crate::history::segments::{SegmentOffset, Segments};
+use crate::history::stored::{StoredChange, StoredSet, encoded_bytes};
 
 /// A change this near to the start of its set is read together with that start.
 const NEAR_BYTES: usize = 4 << 10;
 
-/// The fields of a [`ChangeSet`] before its changes, in the order of their encoding.
-type SetHead<'a> = (u64, u64, u64, &'a str, Option<&'a str>);
-
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(in crate::history) struct Posting {
     pub(in crate::history) revision: u64,
-    /// The [bit](ChangeKind::bit) of the change's kind.
+    /// The [bit](crate::events::ChangeKind::bit) of the change's kind.
     pub(super) kind: u8,
     /// The revision of the record that the change has replaced.
     pub(super) replaces: Option<u64>,
@@ -53,10 +49,6 @@ impl PostingQuery<'_> {
     }
 }
 
-fn encoded_bytes(value: &impl Serialize) -> io::Result<usize> {
-    postcard::serialize_with_flavor(value, Size::default()).map_err(io::Error::other)
-}
-
 fn checksum(head: &[u8], change: &[u8]) -> u32 {
     xxh3_64_with_seed(change, xxh3_64(head)) as u32
 }
@@ -64,19 +56,12 @@ fn checksum(head: &[u8], change: &[u8]) -> u32 {
 /// Passes a set's postings to `add`. `encoded` begins with the set, which is stored at `position`.
 /// Returns the size of the encoded set.
 pub(super) fn describe(
-    set: &ChangeSet,
+    set: &StoredSet,
     encoded: &[u8],
     position: SegmentOffset,
     mut add: impl FnMut(&[u8], Posting),
 ) -> io::Result<usize> {
-    let head: SetHead<'_> = (
-        set.revision,
-        set.log_time_ms,
-        set.wall_time_ms,
-        &set.origin,
-        set.client.as_deref(),
-    );
-    let head_bytes = encoded_bytes(&head)?;
+    let head_bytes = encoded_bytes(&set.head_fields())?;
     let mut offset = head_bytes + encoded_bytes(&set.changes.len())?;
     for change in &set.changes {
         let bytes = encoded_bytes(change)?;
@@ -84,11 +69,9 @@ pub(super) fn describe(
             .get(offset..offset + bytes)
             .ok_or_else(|| damaged("a page is shorter than its changes"))?;
         let posting = Posting {
-            revision: set.revision,
-            kind: ChangeKind::of(change).bit(),
-            replaces: change
-                .of_key()
-                .and_then(|it| Some(it.previous?.mod_revision)),
+            revision: set.head.revision,
+            kind: change.kind().bit(),
+            replaces: change.replaces().map(|(revision, _)| revision),
             location: ChangeLocation {
                 segment: position.segment,
                 set_offset: position.offset,
@@ -127,11 +110,11 @@ pub(in crate::history) fn read_changes(
     };
     let head = &start[..first.head_bytes as usize];
     let damage = || damaged(format!("a change in segment {} is damaged", first.segment));
-    let mut changes = Vec::with_capacity(locations.len());
+    let (mut set, _) = StoredSet::take_head(head).ok().ok_or_else(damage)?;
     for location in locations {
-        let decode = |bytes: &[u8]| -> Option<Change> {
-            (checksum(head, bytes) == location.checksum)
-                .then(|| postcard::from_bytes(bytes).ok())?
+        let decode = |bytes: &[u8]| -> Option<StoredChange> {
+            let is_intact = checksum(head, bytes) == location.checksum;
+            Some(is_intact.then(|| StoredChange::take(bytes))?.ok()?.0)
         };
         let change = match start.get(extent(location)) {
             Some(bytes) => decode(bytes),
@@ -140,16 +123,7 @@ pub(in crate::history) fn read_changes(
                 None => return Ok(None),
             },
         };
-        changes.push(change.ok_or_else(damage)?);
+        set.changes.push(change.ok_or_else(damage)?);
     }
-    let (revision, log_time_ms, wall_time_ms, origin, client): SetHead<'_> =
-        postcard::from_bytes(head).ok().ok_or_else(damage)?;
-    Ok(Some(ChangeSet {
-        revision,
-        log_time_ms,
-        wall_time_ms,
-        origin: origin.into(),
-        client: client.map(Arc::from),
-        changes,
-    }))
+    set.load(segments, |_| true)
 }

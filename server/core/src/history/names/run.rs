@@ -9,13 +9,14 @@ use std::io;
 use std::ops::Range;
 
 use conclave_base::util::encoding;
-use conclave_state::{ChangeSet, Key};
+use conclave_state::Key;
 use serde::{Deserialize, Serialize};
 
 use super::posting::{self, Posting, PostingQuery};
 use crate::events::NameRange;
 use crate::history::page::{PageRecord, damaged};
 use crate::history::segments::{SegmentOffset, Segments};
+use crate::history::stored::StoredSet;
 
 /// A run is stored when it has reached one of these sizes.
 const RUN_POSTINGS: usize = if cfg!(test) { 200 } else { 8_192 };
@@ -79,11 +80,11 @@ impl OpenRun {
     }
 
     /// Adds the next page.
-    pub(super) fn add<'a>(
+    pub(super) fn add(
         &mut self,
         page: &PageRecord,
         mut body: &[u8],
-        sets: impl Iterator<Item = &'a ChangeSet>,
+        sets: &[StoredSet],
     ) -> io::Result<()> {
         let mut position = page.position;
         self.page_bytes += body.len();
@@ -96,8 +97,8 @@ impl OpenRun {
             })?;
             body = body.get(bytes..).unwrap_or_default();
             position.offset += bytes as u64;
-            if set.is_restore() {
-                self.coverage.restored_at = set.revision;
+            if set.head.is_restore() {
+                self.coverage.restored_at = set.head.revision;
             }
         }
         if !body.is_empty() || page.header.after > self.coverage.last {

@@ -70,7 +70,10 @@ fn format_2_gets_the_new_marker_at_once_and_loses_its_entries_of_deleted_keys_la
 
     let history = dir.open(ALL);
     let store = history.0.store().unwrap();
-    assert_eq!(store.index.get(page::META).unwrap(), Some(marker(3)));
+    assert_eq!(
+        store.index.get(page::META).unwrap(),
+        Some(marker(page::FORMAT))
+    );
     assert_eq!((history.0.floor(), dir.set_aside()), (0, vec![]));
     let steps = [(); 3].map(|()| history.0.trim_more());
     assert_eq!(

@@ -131,7 +131,7 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
 fn pages_that_are_lost_are_damage() {
     let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
-    world.puts("a", 500, 500);
+    world.puts("a", 500, 900);
     let history = dir.open(Limits {
         bytes: 1 << 20,
         ..ALL

@@ -8,6 +8,8 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::history::page;
+use crate::history::references::first_needed;
+use crate::history::trim::TrimBacklog;
 
 const REVISIONS: u64 = 200;
 /// Segments of 2 MiB.
@@ -28,7 +30,7 @@ fn filled(dir: &HistoryDir, world: &mut HistoryModel) -> (History, Arc<Mutex<Dis
     history.limit_by_disk(REVISIONS, move || *seen.lock());
     for key in ["a", "b", "é", "a\0"].into_iter().cycle().take(30) {
         world.wall_ms += 1_000;
-        world.puts(key, 2_000, 100);
+        world.puts(key, 4_000, 100);
     }
     history.0.take(0, &world.entries(0));
     history.0.sync().unwrap();
@@ -49,6 +51,7 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_stay() {
     let store = history.0.store().unwrap();
     let after = |first| page::next(&store.index, first).unwrap();
     let pages = Vec::from_iter(std::iter::successors(after(0), |it| after(it.first)));
+    let pins = history.0.writer.lock().pins.clone();
 
     disk.lock().total = 80 << 20;
     history.0.trim_more();
@@ -63,8 +66,10 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_stay() {
     // The older pages of a segment that must stay take no further space, so they stay too.
     let spare = pages.last().unwrap().header.through().revisions - REVISIONS;
     let needed = pages.iter().rfind(|it| it.header.before.revisions <= spare);
-    let segment = needed.unwrap().position.segment;
-    let oldest = pages.iter().find(|it| it.position.segment == segment);
+    let segment = first_needed(&pins, needed.unwrap());
+    // Those that refer to an earlier segment go with that one.
+    let stays = |it: &&page::PageRecord| first_needed(&pins, it) == segment;
+    let oldest = pages.iter().find(stays);
     assert_eq!(history.floor(), oldest.unwrap().header.after);
     assert!(history.stats().unwrap().revisions >= REVISIONS);
     assert_answers(&world, &history, &mut Random::new(1));
@@ -144,7 +149,7 @@ async fn a_full_disk_is_freed_without_a_write_to_the_index() {
     let crashed = dir.crash();
     assert_answers(&world, &crashed.open(LIMITS), &mut Random::new(2));
     assert_eq!(crashed.set_aside(), [""; 0]);
-    history.0.trim_more();
+    while history.0.trim_more() == TrimBacklog::Some {}
     let oldest = page::next(&store.index, 0).unwrap().unwrap();
     assert_eq!(oldest.header.after, history.floor());
 }

@@ -73,7 +73,9 @@ async fn changes_are_synced_after_their_commit_record_while_the_writer_goes_on()
         let next = runtime::timeout(Duration::from_secs(30), asked.recv()).await;
         let (revision, done) = next.unwrap().unwrap();
         put().await;
-        let (synced, _) = page::synced(&history.0.store().unwrap().index).unwrap();
+        let synced = page::synced(&history.0.store().unwrap().index)
+            .unwrap()
+            .revision;
         assert_eq!((synced, revision), (expected - 1, expected));
         done.send(()).unwrap();
     }

@@ -60,7 +60,7 @@ fn backwards(history: &History, filter: &Filter) -> Vec<Change> {
             limit: 700,
         };
         next = history
-            .scan(&query, |_, it| changes.push(it.clone()))
+            .scan(&query, |_, it, _| changes.push(it.clone()))
             .unwrap()
             .next;
     }
@@ -81,7 +81,7 @@ fn a_scan_that_trimming_overtakes_names_the_oldest_revision_that_it_has_read() {
         limit: 100,
     };
     let mut found = Vec::new();
-    let end = history.scan(&query, |set, _| {
+    let end = history.scan(&query, |set, _, _| {
         found.push(set.revision);
         if set.revision == 8 {
             history.trim_all();

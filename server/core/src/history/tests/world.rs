@@ -13,6 +13,9 @@ use conclave_test_support::Random;
 use crate::events::{ChangeKind, RingEntry};
 use crate::history::query::Version;
 
+/// Each value begins with this text and the eight digits of its revision, as far as they fit.
+pub(super) const VALUE_MARK: &str = "value-of-";
+
 /// Every change that a state machine would have produced, from the first revision.
 #[derive(Default)]
 pub(super) struct HistoryModel {
@@ -20,6 +23,8 @@ pub(super) struct HistoryModel {
     pub(super) sets: Vec<ChangeSet>,
     pub(super) revision: u64,
     pub(super) wall_ms: u64,
+    /// The deadline of the next puts.
+    pub(super) deadline_ms: Option<u64>,
 }
 
 impl HistoryModel {
@@ -38,8 +43,10 @@ impl HistoryModel {
             mod_revision: self.revision,
             version: before.map_or(1, |record| record.version + 1),
         };
-        let value = vec![self.revision as u8; size].into();
-        let record = |labels| Record::new(value, labels, stamps, Expiry::Never);
+        let mut value = format!("{VALUE_MARK}{:08}", self.revision).into_bytes();
+        value.resize(size, b'.');
+        let expiry = self.deadline_ms.map_or(Expiry::Never, Expiry::At);
+        let record = |labels| Record::new(value.into(), labels, stamps, expiry);
         // A page may mix records of format 6 with older ones.
         let record = Arc::new(if self.revision.is_multiple_of(3) {
             record(Labels::with_author("text/plain", "node0", Some("client")))

@@ -80,6 +80,9 @@ pub enum StoredQuestion {
     Changes(ChangeQuery),
 }
 
+/// Converts a change. Gets the fields of its set, but not the set's changes, and its position among them.
+pub type ShowChange<T> = fn(&ChangeSet, &Change, usize) -> T;
+
 /// What other members add to a page that has reached the start of this node's history.
 enum OlderChanges<T> {
     Nothing,
@@ -89,25 +92,18 @@ enum OlderChanges<T> {
 }
 
 /// Returns a change in a set of its own, and the cursor at which a scan finds it first.
-fn with_cursor(set: &ChangeSet, change: &Change) -> (ChangeSet, ChangeCursor) {
-    let earlier = set
-        .changes
-        .iter()
-        .take_while(|it| !std::ptr::eq(*it, change));
+fn with_cursor(set: &ChangeSet, change: &Change, position: usize) -> (ChangeSet, ChangeCursor) {
     let cursor = ChangeCursor {
         revision: set.revision,
-        changes: earlier.count() + 1,
+        changes: position + 1,
     };
     (single_change(set, change), cursor)
 }
 
-fn shown_page<T>(
-    (sets, end): (Vec<ChangeSet>, ScanEnd),
-    show: fn(&ChangeSet, &Change) -> T,
-) -> (Vec<T>, ScanEnd) {
+fn shown_page<T>((sets, end): (Vec<ChangeSet>, ScanEnd), show: ShowChange<T>) -> (Vec<T>, ScanEnd) {
     let shown = sets
         .iter()
-        .filter_map(|set| Some(show(set, set.changes.first()?)));
+        .filter_map(|set| Some(show(set, set.changes.first()?, 0)));
     (shown.collect(), end)
 }
 
@@ -155,7 +151,7 @@ impl Node {
         let (asked, current) = (key.clone(), view.state.get(key).cloned());
         let exists = current.is_some();
         let look =
-            move |history: &History| history.versions(&asked, current.as_deref(), before, most);
+            move |history: &History| history.versions(&asked, current.as_ref(), before, most);
         let question = |bound: u64, most| {
             let (key, before) = (key.clone(), before.map_or(bound, |it| it.min(bound)));
             HistoryQuestion::Stored(StoredQuestion::Versions { key, before, most })
@@ -267,7 +263,7 @@ impl Node {
         scope: HistoryScope,
         options: &ReadOptions,
         mut query: ChangeQuery,
-        show: fn(&ChangeSet, &Change) -> T,
+        show: ShowChange<T>,
     ) -> Result<Answer<(Vec<T>, ScanEnd)>, ServiceError> {
         let Answer { value: view, meta } = self.view(options).await?;
         let next = view.state.revision() + 1;
@@ -275,7 +271,9 @@ impl Node {
         let own_query = query.clone();
         let look = move |history: &History| {
             let mut shown = Vec::new();
-            let end = history.scan(&own_query, |set, change| shown.push(show(set, change)))?;
+            let end = history.scan(&own_query, |set, change, at| {
+                shown.push(show(set, change, at))
+            })?;
             Ok((shown, end))
         };
         let (mut shown, mut end) = match self.look_back(&view, 0, look).await {

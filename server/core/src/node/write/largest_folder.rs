@@ -44,7 +44,7 @@ impl Node {
 fn largest_of<'a>(keys: impl Iterator<Item = (&'a Key, usize)>) -> Option<FolderUsage> {
     let (mut current, mut largest) = (("", 0, 0), ("", 0, 0));
     for (key, value_bytes) in keys {
-        let Some(folder) = folder_of(key.leading_text()) else {
+        let Some(folder) = key.top_folder() else {
             continue;
         };
         let (_, keys, bytes) = if folder == current.0 {
@@ -63,12 +63,6 @@ fn largest_of<'a>(keys: impl Iterator<Item = (&'a Key, usize)>) -> Option<Folder
         keys,
         bytes,
     })
-}
-
-/// A leading slash makes no folder: all keys of Kubernetes have one.
-fn folder_of(key: &str) -> Option<&str> {
-    let (slash, _) = key.match_indices('/').find(|(at, _)| *at > 0)?;
-    Some(&key[..=slash])
 }
 
 #[cfg(test)]

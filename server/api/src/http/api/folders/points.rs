@@ -108,7 +108,7 @@ pub(super) async fn dated<T>(node: &DataReader, result: Result<T, Failure>) -> R
         limit: 0,
     };
     let scan = node
-        .changes(&ReadOptions::level(ReadLevel::Stale), nothing, |_, _| ())
+        .changes(&ReadOptions::level(ReadLevel::Stale), nothing, |_, _, _| ())
         .await;
     if let Ok(Answer {
         value: (_, end), ..

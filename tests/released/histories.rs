@@ -1,7 +1,9 @@
-//! A data directory whose history has format 3, written by `record-history3.sh`.
+//! Data directories whose histories have the formats 3 and 4, written by `record-history3.sh` and
+//! `record-history4.sh`.
 
 use std::path::Path;
 
+use conclave_tests::api::key_history::{history, value_at};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::wait_for;
 use serde_json::{Value, json};
@@ -16,7 +18,7 @@ async fn a_history_of_format_3_is_opened_whole() {
     if recording::target().is_some() {
         return;
     }
-    let _turn = Turn::History3.take().await;
+    let _turn = Turn::History.take().await;
     let mut cluster = prepare().await;
     let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/history3/node0");
     directories::copy(&recorded, &cluster[0].data_dir()).unwrap();
@@ -46,4 +48,34 @@ async fn a_history_of_format_3_is_opened_whole() {
     })
     .await;
     assert_eq!(Some(Some(oldest)), times.into_iter().min());
+}
+
+#[tokio::test]
+async fn a_history_of_format_4_has_its_references_and_kept_changes() {
+    if recording::target().is_some() {
+        return;
+    }
+    let _turn = Turn::History.take().await;
+    let mut cluster = prepare().await;
+    let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/history4/node0");
+    directories::copy(&recorded, &cluster[0].data_dir()).unwrap();
+    let node = &mut cluster[0];
+    node.start().await;
+    assert!(!node.data_dir().join("history.broken-1").exists());
+
+    let long = |letter: &str| letter.repeat(200);
+    for (key, values, replaced) in [
+        ("kept/changed", json!(["wrong"]), "good".to_owned()),
+        ("kept/deleted", json!([null]), "good".to_owned()),
+        // The first of these refers to a trimmed page.
+        ("referring", json!([null, long("c"), long("b")]), long("a")),
+    ] {
+        let history = history(node, key).await;
+        let versions = history["versions"].as_array().unwrap();
+        let found = versions.iter().map(|it| it["record"]["value"].clone());
+        assert_eq!(found.collect::<Value>(), values);
+        let oldest = versions.last().unwrap()["revision"].as_u64().unwrap();
+        assert!(oldest < history["oldest"].as_u64().unwrap() || key == "referring");
+        assert_eq!(value_at(node, key, oldest - 1).await, Some(replaced));
+    }
 }
