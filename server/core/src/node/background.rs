@@ -9,7 +9,6 @@ use conclave_base::runtime::{self, Task, clock};
 use super::Node;
 use super::consensus::Facts;
 use super::consensus::log_purge::LogPurger;
-use super::consensus::log_retention::SnapshotBacklog;
 use super::health::table;
 use super::members::tasks::LoggedMembers;
 use crate::raft::{Member, NodeId};
@@ -293,16 +292,8 @@ impl Node {
     }
 
     async fn keep_snapshot(&self) {
-        let published = self.0.consensus.published();
-        let (bytes, snapshot_bytes) = published.snapshot_backlog();
-        let (applied, keys) = published.read(|view| (view.applied_index, view.state.len()));
-        let backlog = SnapshotBacklog {
-            bytes,
-            entries: applied.saturating_sub(self.0.consensus.progress().snapshot),
-            snapshot_bytes,
-            keys: keys as u64,
-        };
-        let due = backlog.is_due(self.0.options.raft.snapshot_log_bytes);
+        let least_bytes = self.0.options.raft.snapshot_log_bytes;
+        let due = self.0.consensus.is_snapshot_due(least_bytes);
         // Postponed until there is enough disk space.
         let due = due && self.0.consensus.has_room_for_snapshot();
         if due && let Err(error) = self.0.consensus.build_snapshot().await {

@@ -33,10 +33,7 @@ impl Node {
     /// Returns the data format that this node has applied.
     #[must_use]
     pub fn format(&self) -> u8 {
-        self.0
-            .consensus
-            .published()
-            .read(|view| view.state.format())
+        self.0.consensus.published().summary().format
     }
 
     /// Returns true once the cluster is known to have the format in which it takes writes.

@@ -30,6 +30,12 @@ impl ExtraLog {
 
     /// Returns the lowest index after which this node has the log, and can afford to keep it.
     pub(crate) fn affordable_after(&self) -> u64 {
+        let files = MAX_FILES.min(platform::file_limit() / FILE_LIMIT_DIVISOR);
+        self.wal.before_newest(self.affordable_bytes(), files)
+    }
+
+    /// Returns the size of the largest log that the disk can spare the space for.
+    pub(crate) fn affordable_bytes(&self) -> u64 {
         let disk = self.disk.status().map(|status| DiskRoom {
             total: self.disk.total_bytes(),
             free: status.free_bytes,
@@ -40,9 +46,7 @@ impl ExtraLog {
             snapshot: self.published.snapshot_estimate(),
             history_limit: self.history_bytes,
         };
-        let files = MAX_FILES.min(platform::file_limit() / FILE_LIMIT_DIVISOR);
-        let bytes = sizes.affordable_log(disk.unwrap_or_default());
-        self.wal.before_newest(bytes, files)
+        sizes.affordable_log(disk.unwrap_or_default())
     }
 }
 

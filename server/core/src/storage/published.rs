@@ -29,6 +29,25 @@ pub(super) struct PublishedData {
     noted_floor: u64,
 }
 
+/// What a write needs to know of the state. It is read without the state's lock, which applying holds
+/// for a whole batch.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StateSummary {
+    pub(crate) position: Position,
+    pub(crate) format: u8,
+    pub(crate) footprint: u64,
+}
+
+impl StateSummary {
+    fn of(view: &StateView) -> Self {
+        Self {
+            position: view.position(),
+            format: view.state.format(),
+            footprint: view.state.footprint(),
+        }
+    }
+}
+
 /// The snapshot that was last built or installed.
 #[derive(Debug, Clone, Copy, Default)]
 struct LastSnapshot {
@@ -51,6 +70,7 @@ impl PublishedData {
 pub struct PublishedState {
     /// Only the state machine writes it, one batch at a time.
     pub(super) live: RwLock<PublishedData>,
+    summary: ArcSwap<StateSummary>,
     /// After each batch, wakes the tasks that wait for a log index.
     pub(super) applied: Notify,
     /// Wakes the one task that waits for an erasure.
@@ -67,6 +87,7 @@ impl PublishedState {
     pub(super) fn new(events: Events) -> Self {
         Self {
             live: RwLock::default(),
+            summary: ArcSwap::from_pointee(StateSummary::of(&StateView::default())),
             applied: Notify::new(),
             erased: Notify::new(),
             events,
@@ -84,7 +105,17 @@ impl PublishedState {
     /// Returns the log position of the newest revision.
     #[must_use]
     pub fn position(&self) -> Position {
-        self.read(StateView::position)
+        self.summary().position
+    }
+
+    pub(crate) fn summary(&self) -> StateSummary {
+        **self.summary.load()
+    }
+
+    /// Must be the last step under the write lock. Whoever reads the summary and then the state, or the
+    /// other way round, then never goes back.
+    pub(super) fn summarise(&self, live: &PublishedData) {
+        self.summary.store(Arc::new(StateSummary::of(&live.view)));
     }
 
     /// Returns the state's hash at a log index; `None` unless that entry was applied recently.
@@ -150,6 +181,13 @@ impl PublishedState {
     #[must_use]
     pub(crate) fn applied_changes(&self) -> u64 {
         self.live.read().totals.changes
+    }
+
+    /// Returns true if replaying the log since the last snapshot has become too much work.
+    #[must_use]
+    pub(crate) fn has_long_replay(&self) -> bool {
+        let last = self.snapshot.lock().point;
+        self.start_point().has_long_replay_from(last)
     }
 
     /// Returns true if a new snapshot would halve the time of the next start.

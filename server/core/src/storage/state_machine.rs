@@ -141,6 +141,7 @@ impl StateMachine {
             live.record_hash(applied);
             self.published.note_erasure(&mut live);
             self.stamp(&mut live);
+            self.published.summarise(&live);
         }
         self.published.applied.notify_waiters();
         self.published.events.restore(floor, tail, applied);
@@ -212,6 +213,7 @@ impl StateMachine {
             published.note_erasure(&mut live);
             live.totals.add(entries, bytes, &changes);
             published.backups.count_changes(&changes, &live.view.state);
+            published.summarise(&live);
             live.view.applied_index
         };
         self.metrics.applied(entries, clock::since(began));

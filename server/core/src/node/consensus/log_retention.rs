@@ -5,28 +5,28 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use super::Consensus;
+use crate::storage::ExtraLog;
 
-/// Lowest threshold for starting a snapshot by entry count.
-const MIN_SNAPSHOT_ENTRIES: u64 = 250_000;
+/// Large values replay quickly, so a log may grow to this size where the disk can spare it.
+const LONG_LOG_BYTES: u64 = 256 << 20;
 
 /// The log after the last snapshot, and what a new snapshot would cost.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::node) struct SnapshotBacklog {
-    pub(in crate::node) bytes: u64,
-    pub(in crate::node) entries: u64,
+struct SnapshotBacklog {
+    bytes: u64,
     /// Size of the last snapshot.
-    pub(in crate::node) snapshot_bytes: u64,
-    /// Number of keys in the present state.
-    pub(in crate::node) keys: u64,
+    snapshot_bytes: u64,
+    /// The largest log that the disk can spare the space for.
+    affordable_bytes: u64,
+    is_replay_long: bool,
 }
 
 impl SnapshotBacklog {
     /// Returns true if a snapshot should start. Both limits grow with the state, so that snapshots
-    /// take a bounded share of the work. Entries are limited too: each takes memory in the log's
-    /// index, and replaying one at a restart costs several times as much as loading a key.
-    pub(in crate::node) fn is_due(self, least_bytes: u64) -> bool {
-        let has_many_entries = self.entries > MIN_SNAPSHOT_ENTRIES.max(self.keys / 4);
-        self.bytes > least_bytes && (self.bytes > 2 * self.snapshot_bytes || has_many_entries)
+    /// take a bounded share of the work. That of the replay also bounds the log's index in memory.
+    fn is_due(self, least_bytes: u64) -> bool {
+        let most_bytes = (2 * self.snapshot_bytes).max(self.affordable_bytes.min(LONG_LOG_BYTES));
+        self.bytes > least_bytes && (self.is_replay_long || self.bytes > most_bytes)
     }
 }
 
@@ -121,6 +121,21 @@ impl LogReach {
 }
 
 impl Consensus {
+    /// Returns true if a snapshot should start. The log since the last one must exceed `least_bytes`.
+    pub(in crate::node) fn is_snapshot_due(&self, least_bytes: u64) -> bool {
+        let (bytes, snapshot_bytes) = self.published().snapshot_backlog();
+        let backlog = SnapshotBacklog {
+            bytes,
+            snapshot_bytes,
+            affordable_bytes: self
+                .extra_log
+                .as_deref()
+                .map_or(0, ExtraLog::affordable_bytes),
+            is_replay_long: self.published().has_long_replay(),
+        };
+        backlog.is_due(least_bytes)
+    }
+
     /// Has the log purged up to `index` once a snapshot covers it, whichever member lacks it.
     pub(in crate::node) fn erase_log(&self, index: u64) {
         self.erased_log.store(index, Ordering::Relaxed);
@@ -142,23 +157,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_is_due_by_bytes_or_by_entries() {
-        let is_due = |megabytes: u64, entries, keys| {
+    fn a_snapshot_is_due_by_the_replay_or_by_the_bytes_that_the_disk_can_spare() {
+        let is_due = |mib: u64, snapshot_mib: u64, affordable_mib: u64, is_replay_long| {
             let backlog = SnapshotBacklog {
-                bytes: megabytes << 20,
-                entries,
-                snapshot_bytes: keys * 300,
-                keys,
+                bytes: mib << 20,
+                snapshot_bytes: snapshot_mib << 20,
+                affordable_bytes: affordable_mib << 20,
+                is_replay_long,
             };
             backlog.is_due(16 << 20)
         };
-        assert!(!is_due(16, 900_000, 10), "below the setting");
-        assert!(is_due(17, 20, 10));
-        assert!(!is_due(500, 500, 1_000_000));
-        assert!(is_due(600, 600, 1_000_000));
-        assert!(!is_due(120, 490_000, 2_000_000));
-        assert!(is_due(120, 510_000, 2_000_000));
-        assert!(!is_due(90, 250_000, 300_000));
+        assert!(!is_due(16, 1, 0, true), "below the setting");
+        assert!(is_due(17, 300, 1_000, true));
+        assert!(!is_due(256, 1, 1_000, false));
+        assert!(is_due(257, 1, 1_000, false));
+        assert!(is_due(51, 1, 50, false), "a small disk");
+        assert!(is_due(17, 1, 0, false));
+        assert!(!is_due(600, 300, 0, false), "a large state");
+        assert!(is_due(601, 300, 1_000, false));
     }
 
     /// A node whose usual retention purges up to entry 800.

@@ -104,7 +104,7 @@ impl Node {
     /// Returns whether the state has all that a leader had at some time since this node's start. A
     /// founder that first runs long after the others finds its id at the very start of the log.
     fn has_reached_a_leader(&self) -> bool {
-        let state = self.read_with_age(|_view| ());
+        let state = self.position_with_age();
         let commit = self.contact().leaders_commit();
         state.age.is_some()
             || commit.is_some_and(|index| index <= state.position.applied_index)
@@ -178,7 +178,7 @@ impl Node {
     fn sample_age(&self) -> &StateAge {
         let (consensus, state_age) = (&self.0.consensus, &self.0.health.state_age);
         state_age.sample(
-            self.read_with_age(|_view| ()).age,
+            self.position_with_age().age,
             clock::since(self.0.started),
             consensus.longest_lease(),
             consensus.syncs().allowance(),

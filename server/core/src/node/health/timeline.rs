@@ -252,7 +252,7 @@ impl Node {
     /// frequently.
     pub(in crate::node) fn note_leadership(&self) {
         let (facts, has_leader) = (self.facts(), self.has_leader());
-        let (now, state) = (clock::now(), self.read_with_age(|_view| ()));
+        let (now, state) = (clock::now(), self.position_with_age());
         let mut timeline = self.0.health.timeline.lock();
         timeline.contacts.check(&facts, now);
         timeline.note_freeze(self.name());

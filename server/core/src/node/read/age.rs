@@ -31,6 +31,30 @@ impl Node {
         &self,
         read: impl FnOnce(&StateView) -> T,
     ) -> DatedRead<T> {
+        let age_of = self.age_bound();
+        // The state stays locked until its age is known. Otherwise a reader of a newer state could
+        // advance the bound in between, and this older state would get the newer state's age.
+        self.0.consensus.published().read(|view| DatedRead {
+            value: read(view),
+            position: view.position(),
+            age: age_of(view.position()),
+        })
+    }
+
+    /// As [`Self::read_with_age`], without the state and its lock.
+    pub(in crate::node) fn position_with_age(&self) -> DatedRead<()> {
+        let (age_of, published) = (self.age_bound(), self.0.consensus.published());
+        let age = age_of(published.position());
+        // The age may be that of a newer state, so the position is read again.
+        DatedRead {
+            value: (),
+            position: published.position(),
+            age,
+        }
+    }
+
+    /// Returns the bound on the age of a state that is read after this call.
+    fn age_bound(&self) -> impl Fn(Position) -> Option<Duration> {
         // Read the quorum round before the state: a later round does not prove that an earlier
         // state was current. Read the clock before both, so that any pause in between adds to the
         // age.
@@ -40,24 +64,12 @@ impl Node {
             _ => None,
         };
         let announced = self.0.consensus.announced_commit();
-        let published = self.0.consensus.published();
-        // The state stays locked until its age is known. Otherwise a reader of a newer state could
-        // advance the bound in between, and this older state would get the newer state's age.
-        published.read(|view| {
-            let value = read(view);
-            let position = view.position();
-            let age = match round {
-                Some(round) if was_current_at(round, position, announced) => {
-                    Some(round.age + clock::since(asked))
-                }
-                _ => self.contact().age(position.applied_index),
-            };
-            DatedRead {
-                value,
-                position,
-                age,
+        move |position| match round {
+            Some(round) if was_current_at(round, position, announced) => {
+                Some(round.age + clock::since(asked))
             }
-        })
+            _ => self.contact().age(position.applied_index),
+        }
     }
 
     /// Records the latest quorum round, to bound staleness while applying lags and after losing

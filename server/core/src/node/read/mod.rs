@@ -167,9 +167,7 @@ impl Node {
     /// Returns true when this node's state is known to be at most `bound` old.
     #[must_use]
     pub fn is_fresh_within(&self, bound: Duration) -> bool {
-        self.read_with_age(|_view| ())
-            .age
-            .is_some_and(|age| age <= bound)
+        self.position_with_age().age.is_some_and(|age| age <= bound)
     }
 
     /// Reads this node's state once it satisfies the read level.

@@ -82,7 +82,7 @@ impl Node {
     fn used_memory(&self) -> u64 {
         let published = self.0.consensus.published();
         let multi = self.0.options.memory.multi_bytes.load(Ordering::Relaxed);
-        published.read(|view| view.state.footprint()) + multi
+        published.summary().footprint + multi
     }
 
     /// Fails if the state and `pending` more bytes fill the capacity and `extra` more bytes.

@@ -247,7 +247,7 @@ impl Node {
     }
 
     fn answer_write(&self, facts: &Facts, applied: AppliedProposal) -> Answer<Outcome> {
-        let dated = self.read_with_age(|_view| ());
+        let dated = self.position_with_age();
         debug_assert!(
             dated.position.applied_index >= applied.index,
             "invariant 4: a write is answered before readers can see it"
