@@ -1,6 +1,9 @@
 //! The random number generator of all tests. A seed gives the same numbers on every machine, and after
 //! every update of a dependency.
 
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use crate::seed;
 
 /// `SplitMix64` (Steele, Lea and Flood 2014): enough for test data, never for secrets.
@@ -62,6 +65,26 @@ impl Random {
             .map(|_| self.number().to_le_bytes()[0])
             .collect()
     }
+}
+
+/// Returns bytes that no compression shortens. They are copied from a pool, which costs a load
+/// generator no more than repeating one letter.
+#[must_use]
+pub fn random_value(bytes: usize) -> Vec<u8> {
+    const POOL_BYTES: usize = 2 << 20;
+    static POOL: LazyLock<Vec<u8>> = LazyLock::new(|| {
+        let mut random = Random::new(1);
+        let words = Vec::from_iter((0..POOL_BYTES / 8).map(|_| random.number().to_le_bytes()));
+        words.into_flattened()
+    });
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let mut random = Random::new(CALLS.fetch_add(1, Ordering::Relaxed));
+    let mut value = Vec::with_capacity(bytes);
+    while value.len() < bytes {
+        let rest = &POOL[random.below(POOL_BYTES)..];
+        value.extend_from_slice(&rest[..rest.len().min(bytes - value.len())]);
+    }
+    value
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use prost::Message;
 use tokio::time::timeout;
 
 use super::messages::{AnyResponse, PutRequest, RequestOp, TxnRequest, frame, unframe};
+use crate::random_value;
 
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// So large that unread streams never block the others, as in gRPC's own clients.
@@ -90,7 +91,7 @@ impl GrpcClient {
     pub fn put_one(&self, key: String, value_bytes: usize) -> impl Future<Output = u64> + use<> {
         let put = PutRequest {
             key: key.into(),
-            value: vec![b'x'; value_bytes],
+            value: random_value(value_bytes),
             prev_kv: false,
         };
         self.begin("KV/Put", &put).revision()
@@ -105,7 +106,7 @@ impl GrpcClient {
         let put = |key: &String| RequestOp {
             put: Some(PutRequest {
                 key: key.clone().into(),
-                value: vec![b'x'; value_bytes],
+                value: random_value(value_bytes),
                 prev_kv: false,
             }),
         };

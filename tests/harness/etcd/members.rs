@@ -109,6 +109,8 @@ impl Members {
             // Only applies to a member without data.
             .args(["--initial-cluster-state", "new"])
             .args(["--log-level", "error"])
+            // Five rounds of large puts exceed the default of 2 GiB.
+            .args(["--quota-backend-bytes", "8589934592"])
             .args(member_flags(Ports::reserve().http))
             .current_dir(folder)
             .stdin(Stdio::null());

@@ -145,7 +145,7 @@ fn run_over<S: BenchSession + 'static>(
             random: Random::new(number as u64),
             load: load.clone(),
             key: String::new(),
-            value: vec![b'v'; load.value_bytes],
+            value: conclave_tests::random_value(load.value_bytes),
             outcome: LoadResult::default(),
             end: started + load.duration,
         };
@@ -235,7 +235,7 @@ impl BenchClient {
         if !matches!(self.load.operation, BenchOp::Get(_)) {
             let noise = self.random.number().to_le_bytes();
             for (byte, noise) in self.value.iter_mut().zip(noise) {
-                *byte = b'a' + noise % 26;
+                *byte = noise;
             }
         }
     }

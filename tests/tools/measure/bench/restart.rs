@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use conclave_tests::cluster::usage;
 use conclave_tests::wait_for;
 
 use crate::target::Target;
@@ -32,9 +33,11 @@ pub(crate) async fn print(target: &mut Target) -> Result<()> {
     })
     .await;
     let took = began.elapsed().as_secs_f64();
+    let busy = usage::cpu_time(node.process_id()).context("the node has ended")?;
     tokio::time::sleep(SETTLE).await;
     println!(
-        "restart of a follower with {replayed} log entries after its snapshot: {took:.2} s, then {} MB",
+        "restart of a follower with {replayed} log entries after its snapshot: {took:.2} s, {:.2} s of processor time, then {} MB",
+        busy.as_secs_f64(),
         node.resident_bytes() / 1_000_000
     );
     Ok(())

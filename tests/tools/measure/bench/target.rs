@@ -2,7 +2,7 @@
 //! an existing cluster.
 
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -240,6 +240,16 @@ impl Target {
         processes
             .map(|(_, process)| usage::written_bytes(process))
             .sum()
+    }
+
+    /// Returns the data directories of Conclave's nodes, if the bench started them.
+    pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
+        match &self.own {
+            OwnedProcesses::Conclave(cluster, _) => {
+                cluster.nodes().iter().map(TestNode::data_dir).collect()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Returns the nodes' total CPU time, or `None` for an external cluster.

@@ -81,8 +81,8 @@ impl JobClient {
         match self.job.call {
             EverydayCall::EventOnFollower => return self.event_on_follower().await,
             EverydayCall::GetAfterPut => return self.get_after_put().await,
-            EverydayCall::Put { value_bytes } => {
-                self.own.put_one(key(serial % 100), value_bytes).await;
+            EverydayCall::Put { keys, value_bytes } => {
+                self.own.put_one(key(serial % keys), value_bytes).await;
             }
             EverydayCall::Renewal { leases } => self.renew(1 + (serial % leases) as i64).await,
             EverydayCall::LockAndUnlock => self.lock_and_unlock().await,

@@ -8,6 +8,8 @@ use conclave_tests::etcd::messages::{AnyResponse, GrantRequest};
 pub(super) const VALUE_BYTES: usize = 256;
 pub(super) const LISTED_KEYS: usize = 500;
 pub(super) const MANY_KEYS: usize = 1_000_000;
+/// The size of a transaction that stores a job's keys.
+const LOADED_BYTES: usize = 256 << 10;
 /// Leases outlast the turns of the other system.
 const LEASE_SECONDS: i64 = 86_400;
 const RENEWAL_INTERVAL_MS: u64 = 5_000;
@@ -21,7 +23,9 @@ pub(super) enum EverydayCall {
     EventOnFollower,
     /// A linearizable get on a follower, just after a put on the leader.
     GetAfterPut,
+    /// Overwrites the keys in turn.
     Put {
+        keys: usize,
         value_bytes: usize,
     },
     Renewal {
@@ -47,27 +51,35 @@ pub(super) struct EverydayJob {
     pub(super) interval: Duration,
 }
 
-pub(super) const JOBS: [EverydayJob; 12] = {
+pub(super) const JOBS: [EverydayJob; 16] = {
     use EverydayCall::{
-        EventOnFollower, GetAfterPut, HundredPuts, Increment, Listing, LockAndUnlock, Put, PutOrGet,
-    };
-    let small_put = Put {
-        value_bytes: VALUE_BYTES,
-    };
-    let large_put = Put {
-        value_bytes: 64 << 10,
+        EventOnFollower, GetAfterPut, HundredPuts, Increment, Listing, LockAndUnlock, PutOrGet,
     };
     [
         job("quiet: event on a follower", EventOnFollower, 1, 20),
         job("quiet: get on a follower after a put", GetAfterPut, 1, 20),
-        job("quiet: 100 puts a second", small_put, 3, 30),
+        job("quiet: 100 puts a second", put(100, VALUE_BYTES), 3, 30),
         renewals("500 leases, renewed every 5 s", 500),
         renewals("10,000 leases, renewed every 5 s", 10_000),
         job("one lock, 4 clients", LockAndUnlock, 4, 0),
         job("one lock, 64 clients", LockAndUnlock, 64, 0),
         job("one counter, 16 clients", Increment, 16, 0),
         job("transactions of 100 puts, 8 clients", HundredPuts, 8, 0),
-        job("puts of 64 KiB, 8 clients", large_put, 8, 0),
+        job("puts of 4 KiB, 8 clients", put(100, 4 << 10), 8, 0),
+        job("puts of 64 KiB, 8 clients", put(100, 64 << 10), 8, 0),
+        job("puts of 1 MB, 50 a second", put(100, 1_000_000), 2, 40),
+        job(
+            "puts of 4 KiB to 5,000 keys, 8 clients",
+            put(5_000, 4 << 10),
+            8,
+            0,
+        ),
+        job(
+            "puts of 64 KiB to 5,000 keys, 8 clients",
+            put(5_000, 64 << 10),
+            8,
+            0,
+        ),
         job("listings of 500 keys of 1 KiB, 8 clients", Listing, 8, 0),
         job(
             "3,000 puts and gets a second, a million keys",
@@ -90,6 +102,10 @@ pub(super) const fn job(
         clients,
         interval: Duration::from_millis(interval_ms),
     }
+}
+
+const fn put(keys: usize, value_bytes: usize) -> EverydayCall {
+    EverydayCall::Put { keys, value_bytes }
 }
 
 const fn renewals(name: &'static str, leases: usize) -> EverydayJob {
@@ -122,11 +138,13 @@ impl EverydayJob {
             EverydayCall::LockAndUnlock => (0, 0, self.clients),
             EverydayCall::Listing => (LISTED_KEYS, 1 << 10, 0),
             EverydayCall::PutOrGet => (MANY_KEYS, VALUE_BYTES, 0),
+            EverydayCall::Put { keys, value_bytes } => (keys, value_bytes, 0),
             _ => (1, VALUE_BYTES, 0),
         };
         let grpc = GrpcClient::connect(address).await;
         let keys = Vec::from_iter((0..keys).map(key));
-        grpc.load(&keys, 100, value_bytes).await;
+        let keys_per_revision = (LOADED_BYTES / value_bytes.max(1)).clamp(1, 100);
+        grpc.load(&keys, keys_per_revision, value_bytes).await;
         let ttl = LEASE_SECONDS;
         for ids in Vec::from_iter(1..=leases as i64).chunks(250) {
             let grant = |&id| grpc.begin("Lease/LeaseGrant", &GrantRequest { ttl, id });

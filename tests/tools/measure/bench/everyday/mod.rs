@@ -4,6 +4,7 @@
 //! One gRPC client drives both systems. Each job gets new clusters, which work in turns.
 
 mod client;
+mod files;
 mod jobs;
 
 use std::io::Write as _;
@@ -21,13 +22,16 @@ use client::JobClient;
 use jobs::{EverydayCall, EverydayJob, JOBS, VALUE_BYTES};
 
 /// The columns of the table, in the order of [`measure`]'s figures.
-const FIGURES: [&str; 7] = [
+const FIGURES: [&str; 10] = [
     "calls a second",
     "p50 ms",
     "p99.9 ms",
     "longest ms",
     "processor ms a call",
     "disk kB a call",
+    "of that, log",
+    "history",
+    "snapshots",
     "largest node MB",
 ];
 
@@ -52,7 +56,7 @@ pub(crate) async fn run(options: &Options, other: &Path) -> Result<()> {
     };
     println!(
         "Conclave / {name} (ratio): medians of {} rounds, in turns. Processor time and disk bytes are \
-         the sum of three nodes.\n",
+         the sum of three nodes. The log's bytes include the rounding of all files to pages.\n",
         options.repeat
     );
     println!("| job | {} |", FIGURES.join(" | "));
@@ -131,7 +135,9 @@ async fn measure(target: &Target, job: EverydayJob, length: Duration) -> Result<
         .into_iter()
         .map(|client| client.run(began, length))
         .collect();
-    let mut times = running.join_all().await.concat();
+    let directories = target.data_directories();
+    let (times, [history, snapshots]) = files::with_growth(&directories, running.join_all()).await;
+    let mut times = times.concat();
     let elapsed = began.elapsed().max(length);
     let (cpu, disk) = usage().context("a node has ended")?;
     times.sort_unstable();
@@ -139,13 +145,26 @@ async fn measure(target: &Target, job: EverydayJob, length: Duration) -> Result<
     let (calls, spread) = (times.len() as f64, Spread::of(times));
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     let memory = target.resident_bytes().into_iter().map(|(_, bytes)| bytes);
+    let written = disk.saturating_sub(disk_before);
+    let per_call = |bytes: u64| bytes as f64 / 1e3 / calls;
+    // Only Conclave's files are told apart.
+    let part = |bytes| {
+        if directories.is_empty() {
+            f64::NAN
+        } else {
+            per_call(bytes)
+        }
+    };
     Ok([
         calls / elapsed.as_secs_f64(),
         milliseconds(spread.percentile(50)),
         milliseconds(rare),
         milliseconds(spread.longest()),
         milliseconds(cpu.saturating_sub(cpu_before)) / calls,
-        disk.saturating_sub(disk_before) as f64 / 1e3 / calls,
+        per_call(written),
+        part(written.saturating_sub(history + snapshots)),
+        part(history),
+        part(snapshots),
         memory.max().unwrap_or(0) as f64 / 1e6,
     ])
 }
@@ -155,6 +174,9 @@ fn cell(rounds: &[[RoundFigures; 2]], figure: usize) -> String {
     let pairs = Vec::from_iter(rounds.iter().map(|round| round.map(|it| it[figure])));
     let [ours, theirs, ratio] = median::of_pairs(&pairs);
     let shown = |number: f64| format!("{number:.*}", if number < 10.0 { 2 } else { 0 });
+    if theirs.is_nan() {
+        return shown(ours);
+    }
     let both = format!("{} / {}", shown(ours), shown(theirs));
     if ratio.is_finite() {
         format!("{both} ({ratio:.2})")
@@ -173,5 +195,6 @@ mod tests {
         let usual = rounds([[1.0, 4.0], [2.0, 20.0], [30.0, 15.0]]);
         assert_eq!(cell(&usual, 0), "2.00 / 15 (0.25)");
         assert_eq!(cell(&rounds([[3.0, 0.0]; 3]), 0), "3.00 / 0.00");
+        assert_eq!(cell(&rounds([[3.0, f64::NAN]; 3]), 0), "3.00");
     }
 }

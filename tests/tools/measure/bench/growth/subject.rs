@@ -148,7 +148,7 @@ impl Subject {
     }
 
     pub(super) async fn put(&self) {
-        let value = vec![b'x'; VALUE_BYTES];
+        let value = conclave_tests::random_value(VALUE_BYTES);
         if self
             .natively(Request::put("/api/keys/busy", value.clone()))
             .await
