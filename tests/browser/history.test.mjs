@@ -100,6 +100,19 @@ test("the node's part of a history does not pass for all while a member is busy"
   await shows('history-end', 'History starts');
 });
 
+test("a key's last change is restored after other keys have trimmed it", async () => {
+  await put('kept', 'good');
+  const { revision } = await put('kept', 'wrong');
+  await eventually('that change is trimmed', async () => {
+    await put('filler', 'x'.repeat(20_000));
+    return (await call(node, 'GET', '/api/keys/kept?history=true')).oldest > revision;
+  });
+  await visit('kept');
+  await shows('history-end', "only this key's last change is kept");
+  await shows('history-difference', 'good');
+  assert.equal(await by('history-row').count(), 2);
+});
+
 test('after an erasure, a key has its author and no earlier value', async () => {
   await put('erased', 'by mistake');
   await fetch(`${node.url}/api/keys/erased`, { method: 'PUT', body: 'clean', headers: { 'conclave-client': 'ada' } });

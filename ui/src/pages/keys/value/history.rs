@@ -299,8 +299,14 @@ impl VersionList {
 
     /// Describes where the history starts, if older versions were compacted.
     fn start(self) -> String {
+        let last = self.revisions().last().copied().unwrap_or(u64::MAX);
         match self.oldest.get_untracked() {
             0 => "Older versions are not kept.".to_owned(),
+            // The last row is one revision before its change.
+            oldest if last < oldest - 1 => format!(
+                "History starts at revision {}. Before that, only this key's last change is kept.",
+                grouped(oldest)
+            ),
             oldest => format!("History starts at revision {}.", grouped(oldest)),
         }
     }
