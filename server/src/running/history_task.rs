@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use conclave_base::runtime::{self, Task};
 use conclave_core::events::Events;
 use conclave_core::history::{History, Limits};
-use conclave_core::storage::{DiskSpace, Identity, PublishedState, Storage};
+use conclave_core::storage::{DiskSpace, Identity, StateMachine, Storage};
 use conclave_shared::api::cluster::DiskState;
 use conclave_state::StateView;
 
@@ -72,9 +72,9 @@ impl HistoryTask {
     }
 
     /// Tells the history which changes are the last of their keys.
-    pub(super) fn compare_with(&self, state: &Arc<PublishedState>) {
+    pub(super) fn compare_with(&self, machine: &StateMachine) {
         // The state's events hold the history.
-        let state = Arc::downgrade(state);
+        let state = Arc::downgrade(&machine.published());
         self.history.compare_with_state(move |key| {
             let of = |view: &StateView| {
                 let written = view.state.get(key).map(|it| it.mod_revision);

@@ -217,7 +217,7 @@ async fn start_node(
         .measured(metrics.clone())
         .following(&storage.log)
         .on_disk(disk.clone());
-    recorder.compare_with(&machine.published());
+    recorder.compare_with(&machine);
     let voting = recall_members(config, &identity, &addresses);
     let local = local(config, &identity, voting, multi);
     let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());
