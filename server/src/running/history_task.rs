@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use conclave_base::runtime::{self, Task};
-use conclave_core::events::Events;
 use conclave_core::history::{History, Limits};
 use conclave_core::storage::{DiskSpace, Identity, StateMachine, Storage};
 use conclave_shared::api::cluster::DiskState;
@@ -25,7 +24,7 @@ impl HistoryTask {
     pub(super) async fn open(
         config: &Config,
         identity: &Identity,
-        events: &Events,
+        machine: &StateMachine,
         (storage, disk): (&Storage, DiskSpace),
     ) -> anyhow::Result<Self> {
         let HistoryOptions {
@@ -64,24 +63,12 @@ impl HistoryTask {
                 let log = log.clone();
                 async move { log.sync_commit(revision).await }
             });
-        let recording = history.start(events.clone(), has_room);
+        compare_with_state(&history, machine);
+        let recording = history.start(machine.published().events().clone(), has_room);
         Ok(Self {
             tasks: [recording, runtime::spawn(syncing)],
             history,
         })
-    }
-
-    /// Tells the history which changes are the last of their keys.
-    pub(super) fn compare_with(&self, machine: &StateMachine) {
-        // The state's events hold the history.
-        let state = Arc::downgrade(&machine.published());
-        self.history.compare_with_state(move |key| {
-            let of = |view: &StateView| {
-                let written = view.state.get(key).map(|it| it.mod_revision);
-                (view.state.revision(), written)
-            };
-            state.upgrade().map_or((0, None), |it| it.read(of))
-        });
     }
 
     /// Flushes and closes the history. Raft must have stopped.
@@ -89,4 +76,17 @@ impl HistoryTask {
         drop(self.tasks);
         self.history.close().await;
     }
+}
+
+/// Tells the history which changes are the last of their keys.
+fn compare_with_state(history: &History, machine: &StateMachine) {
+    // The state's events hold the history.
+    let state = Arc::downgrade(&machine.published());
+    history.compare_with_state(move |key| {
+        let of = |view: &StateView| {
+            let written = view.state.get(key).map(|it| it.mod_revision);
+            (view.state.revision(), written)
+        };
+        state.upgrade().map_or((0, None), |it| it.read(of))
+    });
 }

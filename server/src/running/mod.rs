@@ -211,13 +211,12 @@ async fn start_node(
     let (config, metrics, multi) = (parts.config, parts.metrics, parts.multi);
     let began = clock::now();
     let must_campaign = write_founding_log(config, &storage, &identity).await?;
-    let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
-    let recorder = HistoryTask::open(config, &identity, &events, (&storage, disk.clone())).await?;
-    let machine = StateMachine::new(storage.snapshots.clone(), events)
+    let (addresses, disk) = (Addresses::default(), disk::of(config)?);
+    let machine = StateMachine::new(storage.snapshots.clone(), Events::default())
         .measured(metrics.clone())
         .following(&storage.log)
         .on_disk(disk.clone());
-    recorder.compare_with(&machine);
+    let recorder = HistoryTask::open(config, &identity, &machine, (&storage, disk.clone())).await?;
     let voting = recall_members(config, &identity, &addresses);
     let local = local(config, &identity, voting, multi);
     let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());

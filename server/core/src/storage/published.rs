@@ -32,13 +32,13 @@ pub(super) struct PublishedData {
 /// What a write needs to know of the state. It is read without the state's lock, which applying holds
 /// for a whole batch.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct StateSummary {
+pub(crate) struct AppliedSummary {
     pub(crate) position: Position,
     pub(crate) format: u8,
     pub(crate) footprint: u64,
 }
 
-impl StateSummary {
+impl AppliedSummary {
     fn of(view: &StateView) -> Self {
         Self {
             position: view.position(),
@@ -70,7 +70,7 @@ impl PublishedData {
 pub struct PublishedState {
     /// Only the state machine writes it, one batch at a time.
     pub(super) live: RwLock<PublishedData>,
-    summary: ArcSwap<StateSummary>,
+    summary: ArcSwap<AppliedSummary>,
     /// After each batch, wakes the tasks that wait for a log index.
     pub(super) applied: Notify,
     /// Wakes the one task that waits for an erasure.
@@ -87,7 +87,7 @@ impl PublishedState {
     pub(super) fn new(events: Events) -> Self {
         Self {
             live: RwLock::default(),
-            summary: ArcSwap::from_pointee(StateSummary::of(&StateView::default())),
+            summary: ArcSwap::from_pointee(AppliedSummary::of(&StateView::default())),
             applied: Notify::new(),
             erased: Notify::new(),
             events,
@@ -108,14 +108,14 @@ impl PublishedState {
         self.summary().position
     }
 
-    pub(crate) fn summary(&self) -> StateSummary {
+    pub(crate) fn summary(&self) -> AppliedSummary {
         **self.summary.load()
     }
 
     /// Must be the last step under the write lock. Whoever reads the summary and then the state, or the
     /// other way round, then never goes back.
     pub(super) fn summarise(&self, live: &PublishedData) {
-        self.summary.store(Arc::new(StateSummary::of(&live.view)));
+        self.summary.store(Arc::new(AppliedSummary::of(&live.view)));
     }
 
     /// Returns the state's hash at a log index; `None` unless that entry was applied recently.

@@ -109,7 +109,7 @@ fn a_large_revision_is_stored_in_parts_and_trims_only_what_the_limit_requires() 
 
     history.sync().unwrap();
     let crashed = dir.crash();
-    for history in [history.clone(), crashed.open(LIMITS)] {
+    for history in [history, crashed.open(LIMITS)] {
         assert!(read_all(&history, 1).last() == world.sets.last());
         let before = history.value_at(b"k/0", None, world.revision - 1).unwrap();
         assert_eq!(before, world.versions("k/0")[1].record);
