@@ -226,8 +226,11 @@ async fn no_history_is_taken_from_a_diverged_member() {
     })
     .await;
     let later = put(&cluster[0], "a", "later").await;
-    trim(&cluster[0], later).await;
-    trim(&cluster[1], later).await;
+    // Every node keeps a key's last change, and the value that it has replaced.
+    put(&cluster[0], "a", "replaced").await;
+    let last = put(&cluster[0], "a", "last").await;
+    trim(&cluster[0], last).await;
+    trim(&cluster[1], last).await;
     let later = format!("/api/keys/a?revision={later}");
     assert_eq!(cluster[2].get(&later).await.text(), "later");
     assert_gone(&cluster[0], &earlier).await;
