@@ -21,7 +21,7 @@ use conclave_base::util::encoding;
 use conclave_state::{Change, ChangeSet};
 
 use super::index::Index;
-use super::references::Pins;
+use super::references::SegmentPins;
 use super::segments::{EndOffset, SegmentOffset};
 use super::store::Store;
 use super::stored::StoredSet;
@@ -331,7 +331,7 @@ pub(super) fn following(index: &Index, revision: u64) -> io::Result<Option<PageR
 pub(super) struct SyncPoint {
     pub(super) revision: u64,
     pub(super) end: EndOffset,
-    pub(super) pins: Pins,
+    pub(super) pins: SegmentPins,
 }
 
 /// Records a point that is durable.
@@ -358,7 +358,7 @@ pub(super) fn synced(index: &Index) -> io::Result<SyncPoint> {
         return Ok(SyncPoint::default());
     };
     let (revision, segment, offset) = (number(&noted, 0)?, number(&noted, 8)?, number(&noted, 16)?);
-    let (mut pins, mut rest) = (Pins::new(), &noted[24..]);
+    let (mut pins, mut rest) = (SegmentPins::new(), &noted[24..]);
     while !rest.is_empty() {
         let ((pinned, last), left) = postcard::take_from_bytes::<(u64, u64)>(rest)
             .map_err(|error| damaged(format!("the record of the last sync: {error}")))?;

@@ -11,7 +11,7 @@ use conclave_base::util::floor_file;
 
 use super::index::{Index, guarded};
 use super::page::{self, PageRecord, damaged};
-use super::references::Pins;
+use super::references::SegmentPins;
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, Limits};
@@ -245,7 +245,7 @@ fn recover(store: &Store) -> io::Result<RecoveredHistory> {
 
 /// Truncates the index and the pages to the last synced revision, and returns it with the pins of
 /// those pages. Log replay restores the rest.
-fn cut(store: &Store) -> io::Result<(u64, Pins)> {
+fn cut(store: &Store) -> io::Result<(u64, SegmentPins)> {
     let (index, point) = (&store.index, page::synced(&store.index)?);
     let synced = point.revision;
     while let Some(last) = page::at_or_below(index, u64::MAX)?.filter(|it| it.header.last > synced)

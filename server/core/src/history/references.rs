@@ -22,10 +22,10 @@ const MIN_VALUE_BYTES: usize = 128;
 const GENERATION_TARGETS: usize = if cfg!(test) { 64 } else { 28_000 };
 
 /// For each segment that pages refer to, the last revision that does.
-pub(super) type Pins = BTreeMap<u64, u64>;
+pub(super) type SegmentPins = BTreeMap<u64, u64>;
 
 /// Returns the oldest segment that a page or a later one needs.
-pub(super) fn first_needed(pins: &Pins, page: &PageRecord) -> u64 {
+pub(super) fn first_needed(pins: &SegmentPins, page: &PageRecord) -> u64 {
     let pinned = pins.iter().find(|(_, last)| **last >= page.first);
     pinned
         .map_or(u64::MAX, |(it, _)| *it)
@@ -80,7 +80,7 @@ pub(super) struct ReferenceReach {
 pub(super) struct PageEncoder<'a> {
     pub(super) segments: &'a Segments,
     pub(super) targets: &'a mut ReferenceTargets,
-    pub(super) pins: &'a mut Pins,
+    pub(super) pins: &'a mut SegmentPins,
     pub(super) reach: ReferenceReach,
     /// The history's running total of bytes before the page.
     pub(super) written_bytes: u64,

@@ -11,7 +11,7 @@ use super::index::Index;
 use super::kept::KeptChanges;
 use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
-use super::references::{PageEncoder, Pins, ReferenceReach, ReferenceTargets};
+use super::references::{PageEncoder, ReferenceReach, ReferenceTargets, SegmentPins};
 use super::store::Store;
 use super::stored::{StoredSet, encoded_bytes};
 use super::trim::TrimBacklog;
@@ -26,7 +26,7 @@ pub(super) struct PageWriter {
     /// The buffer in which a page is encoded.
     pub(super) body: Vec<u8>,
     pub(super) targets: ReferenceTargets,
-    pub(super) pins: Pins,
+    pub(super) pins: SegmentPins,
     /// The segment at whose start the reach of references was measured, and that reach in bytes.
     pub(super) reach: Option<(u64, u64)>,
     /// The open page's header, updated as change sets are added.
