@@ -43,8 +43,8 @@ struct ReferenceTarget {
     wall_ms: u64,
 }
 
-/// The newest targets, by the address of their record. The state passes that same record on to the change
-/// that replaces it.
+/// Where the newest records are stored, by their address in memory. A change holds the same `Arc` of the
+/// record that it replaces, so the address identifies that record.
 #[derive(Debug, Default)]
 pub(super) struct ReferenceTargets {
     young: hashbrown::HashMap<usize, ReferenceTarget>,

@@ -4,8 +4,8 @@
 //! key's kept change. So **a kept change is its key's last one at or below the floor**. Whenever a change
 //! passes unseen, all kept changes are removed, because an undo could otherwise restore a wrong value.
 //!
-//! The journal records how far it has seen, and a start removes it unless the pages continue from there.
-//! Trimming syncs it before it deletes those pages, or their index entries.
+//! The journal records the last revision that it has seen. At startup, it is removed if the oldest page
+//! begins later than that. So trimming syncs the journal before it deletes a page or its index entry.
 
 mod journal;
 mod table;

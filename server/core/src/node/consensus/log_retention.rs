@@ -23,7 +23,7 @@ struct SnapshotBacklog {
 
 impl SnapshotBacklog {
     /// Returns true if a snapshot should start. Both limits grow with the state, so that snapshots
-    /// take a bounded share of the work. That of the replay also bounds the log's index in memory.
+    /// take a bounded share of the work. The replay limit also keeps the log's index small.
     fn is_due(self, least_bytes: u64) -> bool {
         let most_bytes = (2 * self.snapshot_bytes).max(self.affordable_bytes.min(LONG_LOG_BYTES));
         self.bytes > least_bytes && (self.is_replay_long || self.bytes > most_bytes)
