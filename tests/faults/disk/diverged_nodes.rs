@@ -86,12 +86,14 @@ async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_
     let written = cluster[healthy].put("/api/keys/a", WRITTEN).await;
     written.expect_status(201);
     cluster.assert_converged().await;
-    cluster[late].kill();
-    cluster[odd].kill();
+    // A node that kept running could remember that `late` has agreed with it, and so have a majority.
+    cluster.nodes_mut().iter_mut().for_each(TestNode::kill);
     damage_log(&cluster[odd]);
 
     // Of two nodes that differ, either may be right.
+    cluster[healthy].spawn();
     cluster[odd].start().await;
+    cluster[healthy].wait_ready().await;
     for node in [healthy, odd] {
         wait_difference(&cluster[node]).await;
         let read = cluster[node].get("/api/keys/a?level=stale").await;
