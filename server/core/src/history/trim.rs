@@ -1,8 +1,8 @@
 //! Removes the oldest pages that exceed a limit.
 //!
 //! Trimming first shows a page to the kept changes, raises the floor, and deletes segments. That needs no
-//! free space: without any, no change is kept. The index entries of those pages are removed afterwards, and only while the disk has room: sled keeps failing after
-//! one failed write.
+//! free space: without any, no change is kept. The index entries of those pages are removed afterwards,
+//! and only while the disk has room: sled keeps failing after one failed write.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -114,6 +114,7 @@ impl HistoryInner {
         store: &Store,
         writer: &mut PageWriter,
         incoming: u64,
+        mut room: Option<KeptRoom>,
     ) -> io::Result<bool> {
         let (segments, Some(needed_of)) = (&store.segments, self.space_for_writes.get()) else {
             return Ok(true);
@@ -124,7 +125,7 @@ impl HistoryInner {
             Some(needed) => needed,
             None => return Ok(false),
         };
-        let (first_kept, mut room) = (segments.first_after_freeing(needed), None);
+        let first_kept = segments.first_after_freeing(needed);
         if needed > segments.size() {
             store.kept.lock().clear(0)?;
             room = Some(KeptRoom::NONE);
@@ -163,7 +164,7 @@ impl HistoryInner {
         writer: &mut PageWriter,
         mut room: Option<KeptRoom>,
     ) -> io::Result<TrimBacklog> {
-        self.make_room(store, writer, 0)?;
+        self.make_room(store, writer, 0, room)?;
         let too_old = writer.age_clock.cutoff_ms(self.limits.age);
         let disk_limit = self.disk_limit.get();
         let disk_limit = disk_limit.filter(|it| writer.retained().revisions > it.revisions);
@@ -180,7 +181,8 @@ impl HistoryInner {
         };
 
         // What this step adds to the kept changes counts in the next one, after their compaction.
-        let kept_bytes = store.kept.lock().size();
+        // Files from a run with a higher limit must not displace all pages.
+        let kept_bytes = store.kept.lock().size().min(self.limits.bytes / 2);
         let (mut dropped, mut dropped_bytes, mut has_backlog) = (0, 0, false);
         while let Some(front) = writer.front {
             let (retained, header) = (writer.retained(), &front.header);
@@ -286,9 +288,11 @@ impl HistoryInner {
         }
         kept.attempt(page.last, |kept| {
             let sets = sets()?.ok_or_else(|| damaged("a page is missing"))?;
-            let (seen, may_be_last) = (kept.upto(), |key: &_, at, is_put| {
-                self.may_be_last(key, at, is_put)
-            });
+            let (seen, began) = (kept.upto(), clock::now());
+            // One page can refer to a gigabyte of records.
+            let may_be_last = |key: &_, at, is_put| {
+                self.may_be_last(key, at, is_put) && clock::since(began) < LONGEST_STEP
+            };
             for set in sets.into_iter().filter(|set| set.head.revision > seen) {
                 kept.see(set, &store.segments, room, may_be_last)?;
             }

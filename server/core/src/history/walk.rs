@@ -149,7 +149,8 @@ impl<'a> Walk<'a> {
         Ok(Some(VersionStep { version, previous }))
     }
 
-    /// Returns the record at a revision below the floor: directly before the kept change, or after it.
+    /// Returns the record at a revision below the floor: that of the kept change, or the one before.
+    /// Any later one may have been skipped by a restore, which only the trimmed pages could tell.
     /// `unchanged` is the present record, if that is not newer than the revision.
     fn kept_value(
         &self,
@@ -166,14 +167,10 @@ impl<'a> Walk<'a> {
             return Ok(Some(previous));
         }
         match version.kind {
-            ChangeKind::Delete if revision >= version.revision => Ok(None),
-            _ if unchanged
-                .as_ref()
-                .is_some_and(|it| it.mod_revision == version.revision) =>
-            {
-                Ok(unchanged)
-            }
-            _ => Err(self.inner.gone()),
+            _ if revision != version.revision => Err(self.inner.gone()),
+            ChangeKind::Delete => Ok(None),
+            _ => (unchanged.filter(|it| it.mod_revision == revision).map(Some))
+                .ok_or_else(|| self.inner.gone()),
         }
     }
 

@@ -255,7 +255,8 @@ impl HistoryInner {
 
         // The disk's reserve has room for one batch of smaller revisions.
         if bytes > PULL_BYTES
-            && (bytes as u64 > self.limits.bytes || !self.make_room(store, writer, bytes as u64)?)
+            && (bytes as u64 > self.limits.bytes
+                || !self.make_room(store, writer, bytes as u64, None)?)
         {
             return self.trim_unstored(store, writer, entry.set());
         }

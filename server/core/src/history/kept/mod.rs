@@ -94,7 +94,8 @@ impl KeptChanges {
             written: 0,
             synced: 0,
             oldest_wall_ms: 0,
-            has_changed: false,
+            // The limits may have changed since the last run.
+            has_changed: true,
         }
     }
 

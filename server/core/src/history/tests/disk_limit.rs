@@ -112,7 +112,12 @@ fn a_large_revision_waits_for_space_that_is_freed_late() {
     let answers = Mutex::new([Some(1), None, None, Some(0)].into_iter());
     history.yield_to_writes(move |_, _| answers.lock().next().expect("no further check"));
     let (store, mut writer) = (history.0.store().unwrap(), history.0.writer.lock());
-    assert!(history.0.make_room(&store, &mut writer, 1 << 30).unwrap());
+    assert!(
+        history
+            .0
+            .make_room(&store, &mut writer, 1 << 30, None)
+            .unwrap()
+    );
     assert!((1..world.revision / 2).contains(&history.floor()));
 }
 

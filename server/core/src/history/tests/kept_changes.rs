@@ -327,6 +327,46 @@ fn with_kept_delete(limits: Limits) -> FollowedHistory {
     followed
 }
 
+/// A restore may have skipped such a revision, at which the key had another value.
+#[test]
+fn a_kept_change_answers_for_no_later_revision() {
+    let mut followed = FollowedHistory::new(LIMITS);
+    followed.put("shop/gone", 500);
+    followed.world.puts("shop/pool", 500, 2);
+    let later = followed.delete("shop/gone") + 1;
+    followed.put("shop/other", 500);
+    followed.flood();
+    followed.flood();
+    for key in ["shop/gone", "shop/pool"] {
+        assert!(followed.is_undoable(key));
+        let current = followed.world.keys.get(key);
+        let found = followed.history.value_at(key.as_bytes(), current, later);
+        assert!(found.is_err(), "{key}: {found:?}");
+    }
+}
+
+#[test]
+fn the_kept_changes_of_a_higher_limit_leave_room_for_new_pages() {
+    let mut followed = FollowedHistory::new(Limits {
+        bytes: 16 << 20,
+        ..ALL
+    });
+    for number in 0..30 {
+        followed.world.puts(&format!("files/{number}"), 50_000, 2);
+    }
+    followed.world.deadline_ms = Some(5);
+    followed.flood();
+    followed.history.sync().unwrap();
+    followed.limits = LIMITS;
+    followed.crash();
+    followed.flood();
+    followed.flood();
+    followed.history.sync().unwrap();
+    let retained = followed.world.revision - followed.history.floor();
+    assert!(retained > 2, "{retained}");
+    assert!(followed.is_undoable("files/29") && !followed.is_undoable("files/0"));
+}
+
 #[test]
 fn age_a_full_disk_a_divergence_and_a_rewind_remove_the_kept_changes() {
     let limits = Limits {
