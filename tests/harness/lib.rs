@@ -52,7 +52,7 @@ pub mod watch;
 
 pub use cluster::run::run_node;
 pub use cluster::{Cluster, Ports, TestNode};
-pub use conclave_test_support::{Random, random_value};
+pub use conclave_test_support::{Random, random_letters, random_value};
 pub use faults::links::Links;
 pub use http::{Client, Request, Response};
 pub use load::Writers;

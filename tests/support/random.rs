@@ -87,6 +87,13 @@ pub fn random_value(bytes: usize) -> Vec<u8> {
     value
 }
 
+/// Returns random letters, for a value that must be text.
+#[must_use]
+pub fn random_letters(count: usize) -> String {
+    let letter = |byte: u8| char::from(b'a' + byte % 26);
+    random_value(count).into_iter().map(letter).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use conclave_tests::spread::Spread;
-use conclave_tests::{Cluster, tools};
+use conclave_tests::{Cluster, random_letters, tools};
 use serde_json::json;
 
 use crate::options::Options;
@@ -50,8 +50,8 @@ pub(crate) async fn run(options: &Options) -> Result<()> {
 }
 
 async fn load(cluster: &Cluster, value_bytes: usize) {
-    let value = "v".repeat(value_bytes);
-    let put = |number| json!({"op": "put", "key": format!("many/{number}"), "value": value});
+    let value = || random_letters(value_bytes);
+    let put = |number| json!({"op": "put", "key": format!("many/{number}"), "value": value()});
     for first in (0..LISTED_KEYS).step_by(KEYS_PER_TRANSACTION) {
         let puts = Vec::from_iter((first..first + KEYS_PER_TRANSACTION).map(put));
         let body = json!({"then": puts}).to_string();

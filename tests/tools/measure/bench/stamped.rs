@@ -135,7 +135,7 @@ impl TimedClient {
     ) -> io::Result<()> {
         let addresses = &self.writing.addresses;
         let mut session = S::open(&addresses[self.number % addresses.len()]).await?;
-        let mut value = vec![b'v'; self.writing.value_bytes];
+        let mut value = conclave_tests::random_letters(self.writing.value_bytes).into_bytes();
         loop {
             self.wait_for_turn(*sent).await;
             if self.is_over() {

@@ -277,7 +277,7 @@ async fn json_at(address: &str, path: &str) -> Option<Value> {
 /// A write or sync fails.
 pub(crate) fn measure_device(value_bytes: usize) -> Result<NanoHistogram> {
     let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
-    let block = vec![b'v'; value_bytes];
+    let block = conclave_tests::random_value(value_bytes);
     let mut latencies = NanoHistogram::default();
     for _ in 0..SYNCS {
         let started = Instant::now();
